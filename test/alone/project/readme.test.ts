@@ -7,7 +7,7 @@ import { dirname, join, relative } from 'node:path'
 import { test } from 'node:test'
 import { oldestRelease } from '../../../scripts/harness/previous-release.ts'
 import { newestVersion, oldestVersion } from '../../../src/common/cluster-version.ts'
-import { readRunbooks } from '../../real/systemd/machines/runbooks.ts'
+import { headingsToTest, yamlOf } from '../../real/systemd/manual.ts'
 import { excerptsOf, pagesOfManual } from '../../tools/cluster/manual-examples.ts'
 
 const pages = ['README.md', 'CHANGELOG.md', ...['docs', 'src', 'test', 'scripts', 'systemd'].flatMap(pagesIn)]
@@ -76,6 +76,17 @@ test('every program in docs/examples is named by a test, and linked from a page'
   }
 })
 
+test('`npm run test:systemd` follows every section whose commands no other test runs', () => {
+  const steps = filesIn('test/real/systemd', /\.ts$/)
+    .map((file) => readFileSync(file, 'utf8'))
+    .join()
+  assert.ok(headingsToTest().length > 0)
+  assert.deepEqual(
+    headingsToTest().filter((heading) => !RegExp(`(follow|commandsOf)\\(['"]${heading}['"]`).test(steps)),
+    [],
+  )
+})
+
 test('every page of the manual that a message, a script or a unit names exists', () => {
   const files = ['src', 'scripts', 'systemd'].flatMap((folder) => filesIn(folder, /\.(tsx?|sh|ya?ml|service|go|py)$/))
   const named = files.flatMap((file) => readFileSync(file, 'utf8').match(/\bdocs\/[\w/-]+\.md/g) ?? [])
@@ -97,8 +108,8 @@ test('the README, the npm package and the deb describe the product in the same w
 test('the manual and the changelog name this release and its cluster version', () => {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly version: string }
   assert.equal(/^## (\d\S+)/m.exec(readFileSync('CHANGELOG.md', 'utf8'))?.[1], version)
-  assert.ok(readRunbooks().preparation.includes(`package=raft-sidecar_${version}_amd64.deb`))
-  const installing = readFileSync('docs/operate/installing.md', 'utf8')
+  assert.ok(yamlOf('Install').includes(`package: raft-sidecar_${version}_amd64.deb`))
+  const installing = ['installing', 'other-tools'].map((page) => readFileSync(`docs/operate/${page}.md`, 'utf8')).join()
   for (const [file, named] of installing.matchAll(/raft.sidecar[-_](\d+\.\d+\.\d+)/g))
     assert.equal(named, version, file)
   assertNames('docs/operate/upgrading.md', [String(newestVersion)], (number) => `\n| ${number} | `)

@@ -30,14 +30,14 @@ export function pagesOfManual(): readonly string[] {
   return ['README.md', ...files.filter((file) => file.endsWith('.md')).map((file) => `docs/${file}`)]
 }
 
-/** Leaves out the excerpts, and the runbooks, which `npm run test:systemd` runs. */
+/** Leaves out the excerpts, and the blocks with `raft-sidecar cluster`, which `npm run test:systemd` runs. */
 export function examplesOf(page: string): readonly Example[] {
   const text = readFileSync(page, 'utf8')
   const examples: Example[] = []
   for (const { 1: comments = '', 2: language = '', 3: shown = '', index = 0 } of text.matchAll(blockWithComments)) {
     const before = text.slice(0, index)
     const line = before.split('\n').length
-    if (otherLanguages.includes(language) || before.match(/^## .*/gm)?.at(-1) === '## Runbooks') continue
+    if (otherLanguages.includes(language) || shown.includes('raft-sidecar cluster ')) continue
     if (sourceOfExcerpt.test(comments)) continue
     if (!programLanguages.includes(language)) throw new Error(`${page}:${line}: unknown language "${language}"`)
     const given = /given:(.*?)-->/s.exec(comments)?.[1]?.trim()

@@ -14,7 +14,7 @@ import { command } from '../../../tools/cluster/command.ts'
 import { go, type Language, pythons, typescript } from '../../../tools/languages/languages.ts'
 import { Driver } from '../../../tools/languages/protocol.ts'
 import { findFaketime, needs } from '../../faults/site/needs.ts'
-import { readRunbooks } from '../../systemd/machines/runbooks.ts'
+import { issueCertificates as issuingScript } from '../../systemd/manual.ts'
 
 const dayMs = 24 * 60 * 60 * 1000
 const ids = ['n1', 'n2', 'n3']
@@ -152,15 +152,14 @@ async function jumpTo(day: number): Promise<void> {
 }
 
 /**
- * Runs the block of the manual. The nodes read the files where it writes them. Only openssl gets the false clock: below
+ * Runs the manual's script. The nodes read the files where it writes them. Only openssl gets the false clock: below
  * a shell with libfaketime 0.9.10, a program does not start if a killed process with its pid left files in /dev/shm.
  */
 async function issueCertificates(): Promise<void> {
-  const [block] = readRunbooks().blocks.get('Use certificates') ?? assert.fail()
   const { LD_PRELOAD: faketime, ...settings } = clock
-  const env = { PATH: process.env.PATH, ...settings, faketime, name: 'test', machines: ids.join(' ') }
-  const script = `scp() { :; }\nopenssl() { LD_PRELOAD=$faketime command openssl "$@"; }\n${block}`
-  await promisify(execFile)('bash', ['-ec', script], { cwd: cluster.directory, env })
+  const env = { PATH: process.env.PATH, ...settings, faketime }
+  const script = `openssl() { LD_PRELOAD=$faketime command openssl "$@"; }\n. "$0"`
+  await promisify(execFile)('bash', ['-ec', script, issuingScript, ...ids], { cwd: cluster.directory, env })
 }
 
 async function restart(id: string): Promise<void> {

@@ -22,7 +22,7 @@ import { readInstance } from '../../../../src/server/config/client-config.ts'
 import { newPeerSecret, parsePeerSecrets } from '../../../../src/server/config/config.ts'
 import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
 import { fleet, lost, member, statusOf } from '../../../tools/statuses.ts'
-import { readRunbooks } from '../../systemd/machines/runbooks.ts'
+import { yamlOf } from '../../systemd/manual.ts'
 
 const script = fileURLToPath(new URL('../../../../scripts/install.sh', import.meta.url))
 const missing = spawnSync('shellcheck', ['--version']).error !== undefined && 'shellcheck is not installed'
@@ -110,10 +110,8 @@ it('a node that does not answer restarts only if its service does not run', () =
   assert.equal(restart(unreachable, { isActive: false }).stdout, 'start\nwait\n')
 })
 
-it('the runbooks need no hooks, unless the operator adds them', () => {
-  const { preparation, blocks } = readRunbooks()
-  const withHooks = [preparation, ...[...blocks.values()].flat()].filter((block) => block.includes('APP_URL'))
-  assert.deepEqual(withHooks, ['settings="$settings APP_URL=http://127.0.0.1:8080/raft"\n'])
+it('an installation needs no hooks, unless the operator adds them', () => {
+  for (const heading of ['Install', 'Ansible']) assert.doesNotMatch(yamlOf(heading), /APP_URL/)
 })
 
 it('only a file that holds its kind of value replaces a credential', () => {

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
-import { readBlock } from '../../systemd/machines/runbooks.ts'
+import { commandsOf } from '../../systemd/manual.ts'
 
 const run = promisify(execFile)
 
@@ -17,10 +17,10 @@ async function scratchDirectory(t: TestContext): Promise<string> {
   return directory
 }
 
-test('the five commands create the secret after a failed attempt, and then keep it', async (t) => {
+test('the commands of the manual create the secret after a failed attempt, and then keep it', async (t) => {
   const cwd = await scratchDirectory(t)
-  const commands = readBlock('operate/installing.md', 'Three machines in five commands')
-  const paste = (ssh: string) => run('bash', ['-c', `scp() { :; }; ssh() { ${ssh}; }\n${commands}`], { cwd })
+  const commands = commandsOf('Create the secrets')
+  const paste = (program: string) => run('bash', ['-c', `raft-sidecar() { ${program}; }\n${commands}`], { cwd })
   await assert.rejects(paste('return 255'))
   await paste('echo first')
   await paste('echo second')

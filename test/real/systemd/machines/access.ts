@@ -7,10 +7,6 @@ import type { Machine } from './machine.ts'
 
 const asUser = 'cd / && setpriv --reuid=65534 --regid=65534 --clear-groups'
 
-export function tokenOf(machine: Machine, holder: string): Promise<string> {
-  return machine.sh(`awk '$1 == "${holder}" { print $3 }' /root/orders.tokens`)
-}
-
 /** HAProxy sends requests only to the leader's application. Another one could be locked out until its node leads. */
 export async function checkApplicationWrites({ name, address }: Machine): Promise<void> {
   const key = randomUUID()
@@ -31,7 +27,7 @@ export async function checkClosed(machine: Machine): Promise<void> {
   const commands = ['status --instance orders', 'get greeting', 'set greeting 1', 'snapshot /tmp/copy', 'remove n2']
   for (const command of commands)
     await assert.rejects(machine.sh(`${asUser} raft-sidecar ${command}`), /needs a token with the role/, command)
-  const places = '/etc /run /root /tmp /var/lib/private /var/log'
+  const places = '/etc /home /run /root /tmp /var/tmp /var/lib/private /var/log'
   const search = `grep -rlsE --devices=skip 'token_[A-Za-z0-9_-]{43}' ${places} || true`
   assert.match(await machine.sh(search), /orders\.application-token/)
   assert.equal(await machine.sh(`${asUser} ${search}`), '', 'an ordinary user can read no token')
@@ -43,6 +39,6 @@ export async function checkClosed(machine: Machine): Promise<void> {
   const credential = '--property LoadCredential=API_TOKEN:/etc/raft-sidecar/orders.application-token'
   const whoami = '/usr/bin/raft-sidecar whoami --instance orders'
   assert.equal(await machine.sh(`${service} ${credential} ${whoami} </dev/null`), 'application application')
-  await machine.sh('systemctl start raft-sidecar-backup@orders && rm /var/lib/raft-sidecar-backups/orders/*.snapshot')
+  await machine.sh('systemctl start raft-sidecar-backup@orders && ls /var/lib/raft-sidecar-backups/orders/*.snapshot')
   assert.equal((await fetch(`http://${machine.address}:4002/metrics`)).status, 200)
 }

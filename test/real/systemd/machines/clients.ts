@@ -6,7 +6,7 @@ import { until } from '../../../../scripts/harness/until.ts'
 const url = 'http://10.0.0.254:8200/writes'
 const clients = 8
 const pauseMs = 50
-/** No client waits longer for an answer. */
+/** No client waits longer for an answer. A write has failed if it takes longer, with all its retries. */
 const timeoutMs = 10_000
 
 export class Clients {
@@ -16,6 +16,8 @@ export class Clients {
   readonly #written: number[] = Array(clients).fill(0)
   /** Number of requests that a sidecar has refused because of the application's token. */
   lockedOut = 0
+  /** Number of writes since the last report that a client with a deadline would have given up. */
+  failedWrites = 0
   #requests = 0
   #failures = new Map<string, number>()
   #longestMs = 0
@@ -54,15 +56,17 @@ export class Clients {
    * acknowledgement.
    */
   report(): string {
+    if (this.#requests === 0) return ''
     const reasons = [...this.#failures].map(([reason, count]) => `${count} × ${reason}`).join(', ')
-    const figures = `${this.#requests} requests, ${this.failed} failed, longest wait ${Math.round(this.#longestMs)} ms`
+    const figures = `${this.failedWrites} failed writes, ${this.failed} of ${this.#requests} requests retried, longest wait ${Math.round(this.#longestMs)} ms`
+    this.failedWrites = 0
     this.#requests = 0
     this.#failures = new Map()
     this.#longestMs = 0
     return reasons === '' ? figures : `${figures} (${reasons})`
   }
 
-  /** Writes that a runbook gives up may be lost. */
+  /** Writes that a restore or a recovery gives up may be lost. */
   forget(isGivenUp: (key: string, index: number) => boolean): void {
     for (const [key, index] of this.acknowledged) if (isGivenUp(key, index)) this.acknowledged.delete(key)
   }
@@ -76,6 +80,7 @@ export class Clients {
         this.#requests += 1
         this.#longestMs = Math.max(this.#longestMs, performance.now() - startedMs)
         if (typeof answer === 'number') {
+          if (performance.now() - startedMs > timeoutMs) this.failedWrites += 1
           this.acknowledged.set(key, answer)
           this.#written[client] = number
           break

@@ -9,6 +9,8 @@ import { crc32 } from 'node:zlib'
 
 const run = promisify(execFile)
 
+export const cache = '/var/cache/raft-sidecar-test'
+
 /** Programs of this machine that the test needs, each with its Debian package. */
 const tools = {
   debootstrap: 'debootstrap',
@@ -20,7 +22,7 @@ const tools = {
   'ssh-keygen': 'openssh-client',
 }
 
-const usualPackages = 'systemd,systemd-sysv,dbus,iproute2,openssh-server,openssh-client,openssl,rsync'
+const usualPackages = 'systemd,systemd-sysv,dbus,iproute2,openssh-server,openssh-client,openssl,rsync,sudo'
 
 /** They have systemd 247, 252 and 257. */
 const codeNames: Readonly<Record<string, string>> = { 11: 'bullseye', 12: 'bookworm', 13: 'trixie' }
@@ -40,7 +42,7 @@ export async function installTools(): Promise<void> {
 export async function createImage(debian: string, ...morePackages: readonly string[]): Promise<string> {
   const release = codeNames[debian] ?? debian
   const packages = [usualPackages, ...morePackages].join()
-  const image = `/var/cache/raft-sidecar-test/${release}-${crc32(packages)}`
+  const image = `${cache}/${release}-${crc32(packages)}`
   if (existsSync(image)) return image
   console.log(`Creating ${image}`)
   const part = `${image}.part`
@@ -54,17 +56,21 @@ export async function createImage(debian: string, ...morePackages: readonly stri
 
 /** Debian maps the own name of a machine to a loopback address. Null: this machine has none of the names. */
 export function hostsOf(own: number | null): string {
-  const names = [1, 2, 3, 4, 5, 6].map((number) => `${number === own ? '127.0.1.1' : `10.0.0.${number}`} n${number}\n`)
+  const names = [1, 2, 3, 4, 5, 6].map(
+    (number) => `${number === own ? '127.0.1.1' : `10.0.0.${number}`} host-${number} n${number}\n`,
+  )
   return `127.0.0.1 localhost\n${names.join('')}10.0.0.4 backup\n`
 }
 
-/** The machines know each other's names, and each may log in to the others. */
+/** The machines know each other's names, and share one key for SSH. */
 async function prepare(image: string): Promise<void> {
   const ssh = join(image, 'root/.ssh')
   await mkdir(ssh, { recursive: true, mode: 0o700 })
   await run('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', join(ssh, 'id_ed25519')])
   await rename(join(ssh, 'id_ed25519.pub'), join(ssh, 'authorized_keys'))
   await writeFile(join(ssh, 'config'), 'StrictHostKeyChecking no\nLogLevel ERROR\n')
+  await run('chroot', [image, 'useradd', '--create-home', '--shell', '/bin/bash', 'admin'])
+  await writeFile(join(image, 'etc/sudoers.d/admin'), 'admin ALL=(ALL) NOPASSWD:ALL\n', { mode: 0o440 })
   await writeFile(join(image, 'etc/hosts'), hostsOf(null))
   await run('systemctl', ['--root', image, 'enable', 'systemd-networkd'])
   await run('systemctl', ['--root', image, 'mask', 'systemd-networkd-wait-online'])

@@ -3,7 +3,7 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { mkdir, readdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises'
+import { copyFile, mkdir, readdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
@@ -27,7 +27,9 @@ export interface Site {
 const hierarchies = ['/sys/fs/cgroup/systemd', '/sys/fs/cgroup/unified', '/sys/fs/cgroup']
 
 export class Machine {
+  /** Name of the node, such as `n1`. */
   readonly name: string
+  readonly hostName: string
   readonly address: string
   readonly #site: Site
   readonly #hosts: string
@@ -38,6 +40,7 @@ export class Machine {
   constructor(site: Site, number: number) {
     this.#site = site
     this.name = `n${number}`
+    this.hostName = `host-${number}`
     this.address = `10.0.0.${number}`
     this.#hosts = hostsOf(number)
   }
@@ -74,7 +77,20 @@ export class Machine {
     await until(`SSH on ${this.name}`, () => this.#acceptsSsh())
   }
 
-  /** Runs a command in the container, and returns its output. */
+  get isOn(): boolean {
+    return this.#container !== null && this.#container.exitCode === null
+  }
+
+  async write(path: string, text: string): Promise<void> {
+    await writeFile(join(this.#disk, 'root', path), text)
+  }
+
+  /** Copies files of the test's own machine into /root. */
+  async receive(...files: readonly string[]): Promise<void> {
+    for (const file of files) await copyFile(file, join(this.#disk, 'root/root', basename(file)))
+  }
+
+  /** Runs a command in the container as root, and returns its output. */
   async sh(command: string): Promise<string> {
     const path = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin'
     const enter = ['-t', String(this.#pid), '-a', 'env', '-i', path, 'HOME=/root', 'sh', '-c', command]
@@ -99,6 +115,7 @@ export class Machine {
 
   /** The next boot is that of a new machine. */
   async loseDisk(): Promise<void> {
+    if (!existsSync(this.#disk)) return
     await run('umount', [join(this.#disk, 'root')])
     await rm(this.#disk, { recursive: true })
   }
@@ -131,7 +148,7 @@ export class Machine {
     const layers = `lowerdir=${this.#site.image},upperdir=${upper},workdir=${work}`
     await run('mount', ['-t', 'overlay', 'overlay', '-o', layers, root])
     const own = {
-      '/etc/hostname': `${this.name}\n`,
+      '/etc/hostname': `${this.hostName}\n`,
       '/etc/hosts': this.#hosts,
       '/etc/systemd/network/10-host0.network': `[Match]\nName=host0\n[Network]\nAddress=${this.address}/24\n`,
     }

@@ -1,57 +1,91 @@
-// The terminal of the operator: a shell on one more machine, which the commands of the runbooks are pasted into.
+// The operator's computer: a shell, which the commands of the manual are pasted into. It has `raft-sidecar` from the npm
+// package, and that program finds only Node.js and ssh.
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdir } from 'node:fs/promises'
+import { copyFile, mkdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
 
 const run = promisify(execFile)
 
-export class Operator {
-  /** Path of the home directory, as this process sees it. */
-  readonly home: string
-  readonly #root: string
-  #preparation: string
+const launcher = '#!/bin/sh\nPATH=/opt/tools\nexec node /opt/package/dist/main.js "$@"\n'
 
-  private constructor(root: string, preparation: string) {
-    this.home = join(root, 'root')
+export class Operator {
+  /** Path of the directory in which commands run, as this process sees it. */
+  readonly directory: string
+  readonly #root: string
+
+  private constructor(root: string) {
+    this.directory = join(root, 'root/work')
     this.#root = root
-    this.#preparation = preparation
   }
 
-  /** `preparation` comes before every command. */
-  static async start(image: string, directory: string, preparation: string): Promise<Operator> {
+  static async start(image: string, directory: string): Promise<Operator> {
     const [upper, work, root] = ['upper', 'work', 'root'].map((part) => join(directory, 'operator', part))
     for (const path of [upper, work, root]) await mkdir(String(path), { recursive: true })
     const layers = `lowerdir=${image},upperdir=${upper},workdir=${work}`
     await run('mount', ['-t', 'overlay', 'overlay', '-o', layers, String(root)])
     await run('mount', ['--rbind', '/dev', `${root}/dev`])
     await run('mount', ['-t', 'proc', 'proc', `${root}/proc`])
-    return new Operator(String(root), preparation)
+    for (const path of ['opt/tools', 'root/work']) await mkdir(`${root}/${path}`)
+    await copyFile(process.execPath, `${root}/opt/tools/node`)
+    await symlink('/usr/bin/ssh', `${root}/opt/tools/ssh`)
+    await writeFile(`${root}/usr/local/bin/raft-sidecar`, launcher, { mode: 0o755 })
+    // The LogLevel of the image would hide the banner. Machines from another image have other host keys.
+    await writeFile(`${root}/root/.ssh/config`, 'StrictHostKeyChecking no\nUserKnownHostsFile /dev/null\n')
+    return new Operator(String(root))
   }
 
-  /** Changes a variable for the commands that follow. */
-  adapt(assignment: string): void {
-    this.#preparation += `${assignment}\n`
+  async install(npmPackage: string): Promise<void> {
+    await run('tar', ['-xf', npmPackage, '-C', join(this.#root, 'opt')])
+  }
+
+  async emptyDirectory(): Promise<void> {
+    await rm(this.directory, { recursive: true })
+    await mkdir(this.directory)
   }
 
   /**
-   * Rejects with the output when the last command fails. Like in a terminal, a command that fails does not keep the
-   * next one from running.
+   * Returns the standard output. Rejects with all output when the last command fails. Like in a terminal, a command
+   * that fails does not keep the next one from running.
    */
   async paste(commands: string): Promise<string> {
-    const env = { PATH: '/usr/sbin:/usr/bin', HOME: '/root', TERM: 'dumb' }
-    const shell = spawn('chroot', [this.#root, 'bash'], { env, stdio: ['pipe', 'pipe', 'pipe'] })
-    let output = ''
-    for (const stream of [shell.stdout, shell.stderr]) {
-      stream.on('data', (part: Buffer) => {
-        output += part
+    return await this.#start(commands).output
+  }
+
+  /** Kills one command when it prints a line that `isLast` accepts. Returns that line, or null if there was none. */
+  async interrupt(command: string, isLast: (line: string) => boolean): Promise<string | null> {
+    const { shell, output } = this.#start(`exec ${command}`)
+    let last: string | null = null
+    createInterface(shell.stdout).on('line', (line) => {
+      if (last !== null || !isLast(line)) return
+      last = line
+      shell.kill('SIGKILL')
+    })
+    await output.catch((error) => {
+      if (last === null) throw error
+    })
+    return last
+  }
+
+  #start(commands: string) {
+    const env = { PATH: '/usr/local/bin:/usr/sbin:/usr/bin', HOME: '/root', TERM: 'dumb' }
+    const words = [this.#root, 'bash', '--norc', '-c', `cd ~/work\n${commands}`]
+    const shell = spawn('chroot', words, { env, stdio: ['ignore', 'pipe', 'pipe'] })
+    const printed = { stdout: '', stderr: '' }
+    for (const name of ['stdout', 'stderr'] as const) {
+      shell[name].on('data', (part: Buffer) => {
+        printed[name] += part
       })
     }
-    shell.stdin.end(`cd\n${this.#preparation}\n${commands}`)
-    const [exitCode] = await once(shell, 'close')
-    if (exitCode === 0) return output
-    throw new Error(`The operator's commands ended with exit code ${exitCode}:\n${commands}\n${output}`)
+    const output = once(shell, 'close').then(([exitCode]) => {
+      if (exitCode === 0) return printed.stdout
+      // The commands are not in the message, where they could satisfy a test's pattern.
+      const message = `The operator's commands ended with exit code ${exitCode}:\n${printed.stdout}\n${printed.stderr}`
+      throw Object.assign(new Error(message), { commands, exitCode, ...printed })
+    })
+    return { shell, output }
   }
 }

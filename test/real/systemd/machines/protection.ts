@@ -1,5 +1,5 @@
-// Whether a node without credentials would be let in. The watch asks throughout a runbook, because a state between two
-// of its commands counts too.
+// Whether a node without credentials would be let in. The watch asks throughout a change, because a state between two
+// of its steps counts too.
 
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'

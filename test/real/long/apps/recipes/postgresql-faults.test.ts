@@ -6,19 +6,19 @@ import { until } from '../../../../../scripts/harness/until.ts'
 import { type Instance, recipe, startService } from '../../../../tools/apps/recipes/comments-service.ts'
 import { whyNoPostgresql } from '../../../../tools/apps/recipes/postgresql-server.ts'
 import { command } from '../../../../tools/cluster/command.ts'
-import { readRunbooks } from '../../../systemd/machines/runbooks.ts'
+import { commandsOf } from '../../../systemd/manual.ts'
 import { Users } from './comments-users.ts'
 
 const deadRelease = recipe.replace("from 'pg'", "from 'a-missing-package'")
 const failingRelease = recipe.replace('INSERT INTO comments', 'INSERT INTO missing_table')
 
 /**
- * Follows the runbook "Deploy", with its options for `status`. `afterRestart` runs before that check.
+ * Follows the section "Deploy", with its options for `status`. `afterRestart` runs before that check.
  * Returns where the deployment halted and what it printed, or null.
  */
 async function deploy(instances: readonly Instance[], release: string, afterRestart = async () => {}) {
-  const runbook = readRunbooks().blocks.get('Deploy')?.join('') ?? ''
-  const options = /raft-sidecar status --instance \$name (.*)"/.exec(runbook)?.[1] ?? assert.fail(runbook)
+  const commands = commandsOf('Deploy')
+  const options = /raft-sidecar status --instance orders (.*)"/.exec(commands)?.[1] ?? assert.fail(commands)
   // A broken release would use up the whole default of a minute.
   const args = options.replace('--wait', release === recipe ? '--wait 3m' : '--wait 5s').split(' ')
   for (const { node, restart } of instances) {

@@ -1,42 +1,33 @@
-// The runbook "Deploy", while clients write: a new version, a release that forgets to raise the version, and the way
+// The section "Deploy", while clients write: a new version, a release that forgets to raise the version, and the way
 // back.
 
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { until } from '../../../../scripts/harness/until.ts'
-import type { Clients } from './clients.ts'
-import type { Machine } from './machine.ts'
-import type { Operator } from './operator.ts'
-import type { Release, VersionedState } from './versioned-application.ts'
+import type { Machine } from '../machines/machine.ts'
+import type { Release, VersionedState } from '../machines/versioned-application.ts'
+import type { World } from '../world.ts'
 
 /** The program that the unit `application@orders` starts. */
-export function programOf(release: Release): string {
+function programOf(release: Release): string {
   return `#!/bin/sh\nexec /opt/node /opt/programs/test/real/systemd/machines/versioned-application.mjs ${release}\n`
 }
 
-interface Cluster {
-  readonly operator: Operator
-  readonly members: readonly Machine[]
-  readonly clients: Clients
-}
-
-/** The machines run the first release. */
-export async function checkDeployments(
-  { operator, members, clients }: Cluster,
-  [choose = '', deploy = '', compare = '']: readonly string[],
-): Promise<void> {
-  const [n1] = members as [Machine]
+export async function checkDeployments(world: World): Promise<void> {
+  const { operator, members, clients } = world
+  const [n1] = world.machines
+  await world.install(`printf %s '${programOf('first')}' >/usr/local/bin/orders`)
   const states = () => Promise.all(members.map(stateOf))
   const releases = async () => (await states()).map(({ release }) => release)
   const deployRelease = async (release: Release) => {
-    await writeFile(join(operator.home, 'orders-2'), programOf(release))
-    await operator.paste(`${choose}\n${deploy}`)
+    await writeFile(join(operator.directory, 'orders-2'), programOf(release))
+    await world.follow('Deploy')
   }
   // The first machine leads, so that each deployment has to hand over.
   const leadFromFirst = async () => {
-    const { id } = JSON.parse(await n1.sh('raft-sidecar leader --json')) as { readonly id: string }
-    if (id !== n1.name) await members.find(({ name }) => name === id)?.sh('raft-sidecar transfer n1')
+    const leader = await world.leader()
+    if (leader !== n1) await leader.sh('raft-sidecar transfer n1')
     await clients.write(10)
   }
 
@@ -50,7 +41,7 @@ export async function checkDeployments(
   )
   for (const { effects } of await states())
     assert.match(effects.map(({ version }) => version).join(''), /^1+2+$/, 'a replay keeps the version of a command')
-  await operator.paste(compare)
+  await world.follow('Deploy', 1)
 
   await leadFromFirst()
   await assert.rejects(
@@ -63,9 +54,10 @@ export async function checkDeployments(
   await clients.write(10)
 
   await deployRelease('second')
-  await operator.paste(compare)
+  await world.follow('Deploy', 1)
   for (const { effects } of await states())
     assert.deepEqual(new Set(effects.map(({ price }) => price)), new Set([1, 10]))
+  await world.settled()
   if (clients.failed > 0) assert.fail(`A deployment must fail no request: ${clients.report()}`)
 }
 

@@ -3,8 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { until } from '../../../../scripts/harness/until.ts'
-import type { Machine } from './machine.ts'
-import type { PackageCheck } from './packages.ts'
+import type { World } from '../world.ts'
 
 const data = '/var/lib/private/raft-sidecar'
 const backups = '/var/lib/raft-sidecar-backups'
@@ -18,8 +17,8 @@ DefaultDependencies=no
 Type=oneshot
 ExecStart=/bin/sh -c 'until test -s /run/device; do sleep 0.1; done; grep -q 0 /run/device'`
 
-export const checkDisks: PackageCheck = async (operator, machines) => {
-  const [machine] = machines as [Machine]
+export async function checkDisks(world: World): Promise<void> {
+  const [machine] = world.machines
   const sh = (command: string) => machine.sh(command)
   const hasKey = async () =>
     assert.equal(await sh('raft-sidecar status --wait >/dev/null && raft-sidecar get balance'), '"high"')
@@ -40,11 +39,12 @@ export const checkDisks: PackageCheck = async (operator, machines) => {
     await until('the wait to end', async () => !(await isWaiting()))
   }
 
-  await operator.paste(`machines=${machine.name}; copy $package && each "dpkg -i $package"`)
+  await machine.boot()
+  await world.installDeb([machine])
   await sh(`cat >/etc/systemd/system/device.service <<'END'\n${device}\nEND`)
   await sh(`mkdir -p /srv/data /srv/new /srv/backups /mnt/disk ${data} ${backups} && chmod 700 /var/lib/private &&
     mount --bind /srv/data ${data} && mount --bind /srv/backups ${backups} &&
-    raft-sidecar secret | raft-sidecar-install orders PEER_SECRET_FILE=- MEMBERS=${machine.name}=${machine.address}:4000 &&
+    raft-sidecar secret | raft-sidecar-install orders PEER_SECRET_FILE=- NODE_ID=${machine.name} MEMBERS=${machine.name}=${machine.address}:4000 &&
     raft-sidecar status --wait && raft-sidecar set balance high && systemctl start raft-sidecar-backup@orders`)
 
   // The disks are not in /etc/fstab, and an earlier release has made the installation.

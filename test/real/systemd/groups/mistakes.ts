@@ -3,7 +3,9 @@
 
 import assert from 'node:assert/strict'
 import { until } from '../../../../scripts/harness/until.ts'
-import type { Machine } from './machine.ts'
+import type { Machine } from '../machines/machine.ts'
+import { deb } from '../machines/releases.ts'
+import type { World } from '../world.ts'
 
 /**
  * Where a node of another user runs on the same data directory. It sees the kernel like the service, whose boot id is
@@ -12,9 +14,18 @@ import type { Machine } from './machine.ts'
 const intruder = `systemd-run --quiet --unit intruder --property ProtectKernelTunables=yes --property EnvironmentFile=/etc/raft-sidecar/first.env \\
   --setenv DATA_DIR=/var/lib/private/raft-sidecar/first --setenv PEER_SECRET_FILE=/root/peer.secret $(command -v raft-sidecar) run`
 
-/** The machine has the package and a secret. Afterwards, it has only the package. */
-export async function checkMistakes(machine: Machine): Promise<void> {
-  const { name, address } = machine
+export async function checkMistakes(world: World): Promise<void> {
+  const machine = world.machines[4]
+  // By default, a node is named after its host.
+  const { hostName: name, address } = machine
+  await machine.boot()
+  await machine.receive(world.pathOf(deb))
+  assert.match(
+    await machine.sh(`apt install -y /root/${deb}`),
+    /0 upgraded, 1 newly installed/,
+    'apt installs no other package',
+  )
+  await machine.sh('raft-sidecar secret >/root/peer.secret && systemctl enable --no-block --now application@orders')
   const refuses = async (command: string, cause: RegExp) => await assert.rejects(machine.sh(command), cause)
   const show = async (service: string, property: string) =>
     await machine.sh(`systemctl show --value --property ${property} raft-sidecar@${service}`)
@@ -69,7 +80,6 @@ export async function checkMistakes(machine: Machine): Promise<void> {
   await machine.sh('systemctl start raft-sidecar@first')
   await refuses('API_TOKEN=0123456789abcdef raft-sidecar whoami --api 127.0.0.1:5001', /does not know the token/)
   for (const _ of ['first time', 'again']) await machine.sh('raft-sidecar-install --uninstall')
-  await machine.sh('rm -r /etc/raft-sidecar /var/lib/private/raft-sidecar /etc/systemd/system/raft-sidecar@*.d')
 }
 
 /** The service `first` has no tokens. Its application starts, and then the node gets tokens in each possible way. */

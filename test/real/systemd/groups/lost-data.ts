@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { until } from '../../../../scripts/harness/until.ts'
-import type { Machine } from './machine.ts'
-import type { PackageCheck } from './packages.ts'
-import { readRunbooks } from './runbooks.ts'
+import type { Machine } from '../machines/machine.ts'
+import type { World } from '../world.ts'
+import { runAnsibleTask } from './installer.ts'
 
 const data = '/var/lib/private/raft-sidecar/orders'
 const backups = '/var/lib/raft-sidecar-backups/orders'
@@ -12,7 +12,6 @@ const minuteTimer = 'raft-sidecar-backup-log@orders.timer'
 const backUp = 'systemctl start raft-sidecar-backup@orders'
 const saveLog = 'systemctl start raft-sidecar-backup-log@orders'
 
-const runbook = (title: string) => readRunbooks().blocks.get(title)?.[0] ?? assert.fail(title)
 const balanceOn = (machine: Machine) =>
   machine.sh('raft-sidecar status --wait 2m >/dev/null && { raft-sidecar get balance 2>/dev/null || echo none; }')
 const untilStatus = (machine: Machine, text: RegExp) =>
@@ -25,10 +24,13 @@ async function reboot(machine: Machine, before = 'true'): Promise<void> {
 }
 
 /** Two machines. Only n2 has backups at first, and n1 would be the founder. */
-export const checkLostData: PackageCheck = async (operator, machines) => {
-  const [n1, n2] = machines as [Machine, Machine]
-  const loseData = () => Promise.all(machines.map((machine) => reboot(machine, `rm -r ${data}`)))
-  await operator.paste(`machines='n1 n2' members=n1=10.0.0.1:4000,n2=10.0.0.2:4000\n${runbook('Install')}`)
+export async function checkLostData(world: World): Promise<void> {
+  const [n1, n2] = world.machines
+  const loseData = () => Promise.all(world.members.map((machine) => reboot(machine, `rm -r ${data}`)))
+  world.useOnly(n1, n2)
+  await world.boot()
+  await world.installDeb()
+  await runAnsibleTask(world)
   await n1.sh('systemctl disable --now raft-sidecar-backup@orders.timer && rm -rf /var/lib/raft-sidecar-backups')
   await n2.sh(`raft-sidecar set balance low && ${backUp} && raft-sidecar set balance high && ${saveLog}`)
 
@@ -61,19 +63,40 @@ export const checkLostData: PackageCheck = async (operator, machines) => {
   assert.equal(await n2.sh(`ls ${backups}/old-*`), files)
 }
 
+/** The same day with the operator's command. Only n2 has saved the last write. */
+export async function checkEmptyDisks(world: World): Promise<void> {
+  const [n1, n2] = world.machines
+  const loseData = () => Promise.all(world.members.map((machine) => reboot(machine, `rm -r ${data}`)))
+  await world.step('Install', async () => {
+    world.useOnly(n1, n2)
+    await world.boot()
+    await world.follow('Install')
+    await n2.sh(`raft-sidecar set balance low && ${backUp} && raft-sidecar set balance high && ${saveLog}`)
+  })
+  await world.step('Restore the best backups', async () => {
+    await loseData()
+    await world.refuses('apply', /restore/)
+    await world.refuses('apply --new', /--begin-empty/)
+    await world.cluster('restore')
+    assert.equal(await balanceOn(n1), '"high"')
+  })
+  await world.step('Begin empty on purpose', async () => {
+    await loseData()
+    await world.cluster('apply --new --begin-empty')
+    assert.equal(await balanceOn(n1), 'none')
+    await n2.sh(`ls ${backups}/old-*/*.snapshot`)
+  })
+}
+
 /** One node, and the backup host. */
-export const checkCopies: PackageCheck = async (operator, machines) => {
-  const [n1, host] = machines as [Machine, Machine]
-  const paste = (title: string) => operator.paste(`machines=n1 members=n1=10.0.0.1:4000\n${runbook(title)}`)
+export async function checkCopies(world: World): Promise<void> {
+  const [n1] = world.machines
+  const host = await world.addBackupHost()
   const timer = () => n1.sh(`systemctl is-active ${minuteTimer} || true`)
   const copies = async () => (await host.sh('find /var/backups -path "*/orders/*" -type f')).split('\n')
-  async function replaceMachine(): Promise<void> {
-    await n1.crash()
-    await n1.loseDisk()
-    await n1.boot()
-  }
-  await paste('Install')
-  await paste('Back up')
+  world.useOnly(n1)
+  await world.boot()
+  await world.follow('Install')
   await n1.sh(`raft-sidecar set balance low && ${backUp} && ls ${backups}/*.log`)
   assert.equal(await timer(), 'inactive')
 
@@ -90,7 +113,7 @@ export const checkCopies: PackageCheck = async (operator, machines) => {
   assert.equal(await timer(), 'active')
 
   // A run without a node still copies, and the copy deletes only what is old.
-  const folder = await host.sh('echo /var/backups/n1-*/orders')
+  const folder = await host.sh('echo /var/backups/host-1-*/orders')
   await host.sh(`cd ${folder} && touch -d '2 days ago' 1-2.log && touch -d '2 hours ago' recent`)
   await n1.sh(`systemctl stop raft-sidecar@orders && ${saveLog} && ${saveLog} && systemctl start raft-sidecar@orders`)
   await host.sh(`cd ${folder} && test ! -e 1-2.log && rm recent`)
@@ -103,15 +126,14 @@ export const checkCopies: PackageCheck = async (operator, machines) => {
   const earlier = await lastRun()
   await until('the next minute', async () => (await lastRun()) !== earlier)
   await until('the timer to copy the write', async () => (await copies()).some(hasWrite))
-  await replaceMachine()
-  await paste('Begin again on new machines')
-  await paste('Install')
-  assert.equal(await balanceOn(n1), '"high"')
+  await world.replace(n1)
 
   // The new machine has a folder of its own, so it leaves even very old copies of the lost one.
   await host.sh(`touch -d '1 year ago' ${folder}/*`)
   const before = await copies()
-  await paste('Back up')
+  await world.follow('Begin again on new machines')
+  assert.equal(await balanceOn(n1), '"high"')
+  await n1.sh(backUp)
   assert.deepEqual(
     (await copies()).filter((path) => path.startsWith(folder)),
     before,
@@ -122,12 +144,14 @@ export const checkCopies: PackageCheck = async (operator, machines) => {
   await n1.sh(`raft-sidecar set balance higher && ${saveLog}`)
   const end = JSON.parse(await n1.sh('raft-sidecar status --json')) as { readonly commitIndex: number }
   await n1.sh(`raft-sidecar-install orders --restore --until ${end.commitIndex - 1} --dry-run`)
-  await replaceMachine()
-  await paste('Begin again on new machines')
-  await paste('Install')
+  await world.replace(n1)
+  await world.follow('Begin again on new machines')
   assert.equal(await balanceOn(n1), '"higher"')
 
-  await n1.sh('raft-sidecar-install orders --backup-log=every-minute && raft-sidecar-install orders --backup-log=never')
+  world.file.backupLog = 'every-minute'
+  await world.cluster('apply')
+  assert.equal(await timer(), 'active')
+  await n1.sh(`raft-sidecar-install orders --backup-log=never && rm -f ${backups}/*.log`)
   assert.equal(await timer(), 'inactive')
   await n1.sh(`raft-sidecar-install --upgrade && ${backUp} && raft-sidecar set balance low && ${backUp}`)
   assert.doesNotMatch(await n1.sh(`ls ${backups}`), /\.log/)

@@ -3,54 +3,34 @@
 import assert from 'node:assert/strict'
 import { totalmem } from 'node:os'
 import { version } from '../../../../src/common/package.ts'
-import type { Machine } from './machine.ts'
-import type { Operator } from './operator.ts'
-import { readBlock, readRunbooks } from './runbooks.ts'
-
-/** Gets machines that are empty. */
-export type PackageCheck = (operator: Operator, machines: readonly Machine[]) => Promise<void>
+import type { Machine } from '../machines/machine.ts'
+import { archive, deb, npmPackage } from '../machines/releases.ts'
+import { commandsOf } from '../manual.ts'
+import type { World } from '../world.ts'
+import { runAnsibleTask } from './installer.ts'
 
 /** Makes a deb that differs from the installed one in its version, its dashboard, and the names of its bundles. */
-export const nextRelease = `dpkg-deb --raw-extract $package next && rm next/DEBIAN/md5sums &&
+export const nextRelease = `dpkg-deb --raw-extract ${deb} next && rm next/DEBIAN/md5sums &&
   sed -i 's/^Version: .*/Version: 99.0.0/' next/DEBIAN/control &&
   (cd next/usr/lib/raft-sidecar && sed -i 's/"version": ".*"/"version": "99.0.0"/' package.json &&
     echo '<!-- next -->' >>dist/dashboard.html && cd dist &&
     sed -i -E 's#"\\./([a-z-]+-[A-Z0-9]{8}\\.js)"#"./next-\\1"#g' *.js &&
     for file in *-*.js; do mv $file next-$file; done) &&
-  dpkg-deb -Znone --build next next.deb`
-
-/** Changes a runbook as docs/operate/installing.md says. */
-export function withNpm(runbook: string): string {
-  const changed = runbook
-    .replace('dpkg -i $package', 'npm install --global --engine-strict ./$package')
-    .replace('/usr/bin/', '')
-  return `package=raft-sidecar-${version}.tgz\n${changed}`
-}
+  dpkg-deb -Zgzip -z1 --build next next.deb`
 
 /** Installs the Node.js and the npm of the test's own machine. */
 export async function addNpm(machine: Machine, prefix: string): Promise<void> {
   await machine.sh(`cp /opt/node ${prefix}/bin/node && ln -sf /opt/npm/bin/npm-cli.js ${prefix}/bin/npm`)
 }
 
-export const checkFiveCommands: PackageCheck = async (operator, machines) => {
-  const commands = readBlock('operate/installing.md', 'Three machines in five commands')
-  assert.equal(commands.trim().split('\n').length, 5)
-  for (const machine of machines) assert.equal(await machine.sh('command -v node nodejs npm || true'), '')
-  const startedMs = performance.now()
-  const output = await operator.paste(commands)
-  console.log(`The five commands took ${Math.round((performance.now() - startedMs) / 1000)} s.`)
-  assert.equal(output.match(/0 upgraded, 1 newly installed/g)?.length, 3, 'apt installs no other package')
-  assert.match(output, /Cluster orders accepts writes/)
-  for (const machine of machines) await machine.sh('raft-sidecar status --wait && raft-sidecar set greeting hello')
-}
-
 /** The service and its backups need nothing on the PATH. The same commands upgrade the service. */
-export const checkArchive: PackageCheck = async (operator, machines) => {
-  const [n1] = machines as [Machine]
-  await operator.paste('machines=n1; copy *.tar.gz')
-  const unpack = `cd && set -e\n${readBlock('operate/installing.md', 'The archive')}`
+export async function checkArchive(world: World): Promise<void> {
+  const [n1] = world.machines
+  await n1.boot()
+  await n1.receive(world.pathOf(archive))
+  const unpack = `cd && set -e\n${commandsOf('The archive')}`
   await n1.sh(unpack)
-  await n1.sh('raft-sidecar secret | raft-sidecar-install orders PEER_SECRET_FILE=- MEMBERS=n1=n1:4000')
+  await n1.sh('raft-sidecar secret | raft-sidecar-install orders PEER_SECRET_FILE=- MEMBERS=host-1=host-1:4000')
   await n1.sh('raft-sidecar status --wait && raft-sidecar set greeting hello')
 
   await n1.sh('raft-sidecar-install orders MAX_STORE_BYTES=3GiB')
@@ -70,22 +50,20 @@ export const checkArchive: PackageCheck = async (operator, machines) => {
 }
 
 /** The machine is n6, and has Debian's own Node.js. */
-export const checkNpm: PackageCheck = async (operator, machines) => {
-  const [n6] = machines as [Machine]
-  const [install = ''] = readRunbooks().blocks.get('Install') ?? []
-  const alone = `machines=n6 members=n6=10.0.0.6:4000\n${withNpm(install).replaceAll('root@n1', 'root@n6')}`
+export async function checkNpm(world: World): Promise<void> {
+  const n6 = world.machines[5]
+  const install = `npm install --global --engine-strict /root/${npmPackage}`
+  world.members = [n6]
+  await n6.boot()
+  await n6.receive(world.pathOf(npmPackage), world.pathOf(deb))
   await n6.sh('ln -sf /opt/npm/bin/npm-cli.js /usr/local/bin/npm')
-  // The Node.js of Debian 12 is too old. The runbook ends before it changes anything.
-  if ((await n6.sh('node --version')).startsWith('v18.')) {
-    await assert.rejects(operator.paste(alone), /Unsupported engine/)
-    await operator.paste('test ! -e peer.secret')
-  }
+  // The Node.js of Debian 12 is too old.
+  if ((await n6.sh('node --version')).startsWith('v18.')) await assert.rejects(n6.sh(install), /Unsupported engine/)
   await addNpm(n6, '/usr/local')
-  await operator.paste(alone)
+  await n6.sh(install)
+  await runAnsibleTask(world)
   // The services do not run from the deb, so they do not end with it.
-  await checkUndisturbed(n6, () =>
-    operator.paste('machines=n6; copy $package && each "dpkg -i $package && dpkg --purge raft-sidecar"'),
-  )
+  await checkUndisturbed(n6, () => n6.sh(`dpkg -i /root/${deb} && dpkg --purge raft-sidecar`))
 }
 
 /** The same process serves the same dashboard after the change. */
@@ -100,12 +78,12 @@ export async function checkUndisturbed(machine: Machine, change: () => Promise<u
   await machine.sh('raft-sidecar status --instance orders --wait')
 }
 
-export async function checkRemoved(machine: Machine, remove: () => Promise<unknown>): Promise<void> {
+export async function checkRemoved(machine: Machine): Promise<void> {
   const dropIn = '/etc/systemd/system/raft-sidecar@orders.service.d/override.conf'
   await machine.sh(`echo '[Service]' >${dropIn}`)
   const settings = () => machine.sh(`find /etc/raft-sidecar $(dirname ${dropIn}) -type f -exec sha256sum {} + | sort`)
   const before = await settings()
-  await remove()
+  await machine.sh(commandsOf('Remove'))
   await machine.sh('dpkg --purge raft-sidecar')
   assert.equal(await settings(), before)
   assert.match(await machine.sh('ls /var/lib/private/raft-sidecar/orders'), /\.segment/)

@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { load, loadAll } from 'js-yaml'
 import { until } from '../../../../scripts/harness/until.ts'
-import type { Machine } from './machine.ts'
-import type { Operator } from './operator.ts'
-import type { PackageCheck } from './packages.ts'
+import type { Machine } from '../machines/machine.ts'
+import { archive } from '../machines/releases.ts'
+import type { World } from '../world.ts'
 
 type Variables = Readonly<Record<string, string>>
 
@@ -46,7 +46,9 @@ interface StatefulSet {
 const read = (name: string) => readFileSync(new URL(`../../../../scripts/containers/${name}`, import.meta.url), 'utf8')
 const secrets: Variables = { PEER_SECRET: `peer_${'A'.repeat(43)}`, API_TOKEN: 'a-token-for-this-test' }
 
-export const checkCompose: PackageCheck = async (operator, machines) => {
+export async function checkCompose(world: World): Promise<void> {
+  const machines = world.members
+  await world.boot()
   // js-yaml leaves a merge key as it is.
   const merged = <Value>({ '<<': base, ...own }: Record<string, unknown>) => ({ ...Object(base), ...own }) as Value
   const text = read('compose.yaml').replace(/\$\{(\w+):\?.*\}/g, (_, name) => String(secrets[name]))
@@ -54,7 +56,7 @@ export const checkCompose: PackageCheck = async (operator, machines) => {
   const containers = []
   for (const machine of machines) {
     const { environment, healthcheck, volumes } = merged<Service>(Object(services[machine.name]))
-    const container = await Container.build(operator, machine, merged(environment))
+    const container = await Container.build(world, machine, merged(environment))
     await container.start(String(volumes[0]?.split(':')[1]))
     containers.push({ container, check: healthcheck.test.slice(1).join(' ') })
   }
@@ -65,7 +67,9 @@ export const checkCompose: PackageCheck = async (operator, machines) => {
   for (const { container } of containers) await container.stop()
 }
 
-export const checkStatefulSet: PackageCheck = async (operator, machines) => {
+export async function checkStatefulSet(world: World): Promise<void> {
+  const machines = world.members
+  await world.boot()
   const { metadata, spec } = loadAll(read('statefulset.yaml')).at(-1) as StatefulSet
   const { containers: templates, securityContext } = spec.template.spec
   const [{ env, ports, volumeMounts, startupProbe, livenessProbe, readinessProbe }] = templates
@@ -79,7 +83,7 @@ export const checkStatefulSet: PackageCheck = async (operator, machines) => {
   for (const [at, machine] of machines.entries()) {
     // The only variable without a value is the name of the Pod.
     const given = Object.fromEntries(env.map(({ name, value = `${metadata.name}-${at}` }) => [name, value]))
-    const container = await Container.build(operator, machine, { ...secrets, ...given })
+    const container = await Container.build(world, machine, { ...secrets, ...given })
     await machine.sh(`echo '${hosts.join('\n')}' >>/etc/hosts`)
     // This is how Kubernetes hands over a new volume.
     await machine.sh(`install -d -o 0 -g ${securityContext.fsGroup} -m 2775 ${mountPath} ${mountPath}/lost+found`)
@@ -88,7 +92,7 @@ export const checkStatefulSet: PackageCheck = async (operator, machines) => {
   }
   for (const machine of machines) await until(`${machine.name} to start`, () => passes(machine, startupProbe))
 
-  const [n1] = machines as [Machine]
+  const [n1] = world.machines
   for (const container of containers.slice(1)) await container.stop()
   await until('n1 to miss its majority', async () => !(await passes(n1, startupProbe)))
   for (const probe of [livenessProbe, readinessProbe])
@@ -109,8 +113,8 @@ class Container {
     this.#command = command
   }
 
-  static async build(operator: Operator, machine: Machine, variables: Variables): Promise<Container> {
-    await operator.paste(`machines=${machine.name}; copy *.tar.gz`)
+  static async build(world: World, machine: Machine, variables: Variables): Promise<Container> {
+    await machine.receive(world.pathOf(archive))
     const lines = read('Dockerfile').match(/^[A-Z]+ .*/gm) ?? []
     const all = (name: string) =>
       lines.flatMap((line) => (line.startsWith(`${name} `) ? [line.replace(/\S+ /, '')] : []))

@@ -1,0 +1,58 @@
+// The code blocks of the manual, by their heading, as an operator would copy them.
+
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+
+const manual = new URL('../../../docs/', import.meta.url)
+const pages = [
+  'machines/deploying.md',
+  'operate/backups.md',
+  'operate/installing.md',
+  'operate/members.md',
+  'operate/other-tools.md',
+  'operate/security.md',
+  'operate/upgrading.md',
+]
+
+export const copyBackups = fileURLToPath(new URL('../docs/examples/copy-backups.sh', manual))
+export const issueCertificates = fileURLToPath(new URL('../docs/examples/issue-certificates.sh', manual))
+
+const sections = pages.flatMap((page) => sectionsOf(readFileSync(new URL(page, manual), 'utf8')))
+
+export function commandsOf(heading: string, at = 0): string {
+  return blocksOf(sections, heading, 'sh')[at] ?? assert.fail(`"${heading}" has no block ${at} of commands`)
+}
+
+export function yamlOf(heading: string): string {
+  return blocksOf(sections, heading, 'yaml')[0] ?? assert.fail(`"${heading}" has no YAML`)
+}
+
+/** Headings of the sections whose commands only `npm run test:systemd` runs. */
+export function headingsToTest(): readonly string[] {
+  const hasCommand = (section: string) =>
+    blocksOf([section], headingOf(section), 'sh').some((block) => block.includes('raft-sidecar cluster '))
+  return sections.filter((section) => section.includes('systemd/manual.ts') || hasCommand(section)).map(headingOf)
+}
+
+/** The blocks of a section in the manual of an earlier commit. */
+export function earlierCommandsOf(commit: string, page: string, heading: string): readonly string[] {
+  const text = execFileSync('git', ['show', `${commit}:docs/${page}`], { cwd: manual, encoding: 'utf8' })
+  return blocksOf(sectionsOf(text), heading, 'sh')
+}
+
+function sectionsOf(page: string): readonly string[] {
+  return page.split(/^###? /m).slice(1)
+}
+
+function headingOf(section: string): string {
+  return section.slice(0, section.indexOf('\n'))
+}
+
+function blocksOf(all: readonly string[], heading: string, language: string): readonly string[] {
+  const found = all.filter((section) => headingOf(section) === heading)
+  assert.equal(found.length, 1, `exactly one section has the heading "${heading}"`)
+  const blocks = [...String(found[0]).matchAll(/^```(\w+)\n(.*?)\n```$/gms)]
+  return blocks.filter(([, named]) => named === language).map(([, , block]) => String(block))
+}

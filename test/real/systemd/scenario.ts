@@ -1,0 +1,94 @@
+// The groups of steps. Each begins with new machines, so it can run alone, and its failure does not affect the next.
+
+import { join } from 'node:path'
+import { adoptFiveCommands, adoptRunbooks, moveFromNpm } from './groups/adoption.ts'
+import { checkCertificates, checkExpiry } from './groups/certificates.ts'
+import { checkCompose, checkStatefulSet } from './groups/containers.ts'
+import { checkDeployments } from './groups/deployments.ts'
+import { checkDisks } from './groups/disks.ts'
+import { checkFaults } from './groups/faults.ts'
+import { checkLostMachines, checkLostMajority, checkRestores } from './groups/going-back.ts'
+import { checkInstallerGoesBack, checkInstallerSecrets } from './groups/installer.ts'
+import { checkInstall, checkSecondService, checkUpgrade } from './groups/installing.ts'
+import { interruptions } from './groups/interruptions.ts'
+import { checkSignedListener } from './groups/listener.ts'
+import { checkCopies, checkEmptyDisks, checkLostData } from './groups/lost-data.ts'
+import { checkComingAndGoing, checkGrowing, checkReplacement } from './groups/members.ts'
+import { checkMistakes } from './groups/mistakes.ts'
+import { checkArchive, checkNpm } from './groups/packages.ts'
+import { checkRotations } from './groups/secrets.ts'
+import { Machine } from './machines/machine.ts'
+import { Operator } from './machines/operator.ts'
+import { npmPackage } from './machines/releases.ts'
+import { createSite, startHaproxy } from './machines/site.ts'
+import { type Group, type Machines, World } from './world.ts'
+
+const groups: Readonly<Record<string, Group>> = {
+  'Install and change settings': checkInstall,
+  'A second service': checkSecondService,
+  'Upgrade and remove': checkUpgrade,
+  'Stops, hangs and a power failure': checkFaults,
+  'Rotate tokens and the secret': checkRotations,
+  'A signed listener': checkSignedListener,
+  'Use certificates': checkCertificates,
+  'Expired certificates': checkExpiry,
+  'Replace a machine': checkReplacement,
+  'Grow and shrink': checkGrowing,
+  'Machines that come and go': checkComingAndGoing,
+  Deploy: checkDeployments,
+  'Restore and undo': checkRestores,
+  'Lose the majority': checkLostMajority,
+  'Lose all machines': checkLostMachines,
+  'Lose all data disks': checkEmptyDisks,
+  'Copies of every minute': checkCopies,
+  ...interruptions,
+  'Adopt the runbooks of 0.9': adoptRunbooks,
+  'Adopt the five commands of 0.9': adoptFiveCommands,
+  'The installer: from 0.6 and npm to the deb': moveFromNpm,
+  'The installer: secrets': checkInstallerSecrets,
+  'The installer: going back': checkInstallerGoesBack,
+  'The installer: mistakes': checkMistakes,
+  'The installer: a disk that mounts late': checkDisks,
+  'The installer: lost data disks': checkLostData,
+  'The archive': checkArchive,
+  'The npm package': checkNpm,
+  'Containers of Compose': checkCompose,
+  'Containers of the StatefulSet': checkStatefulSet,
+}
+
+export const titles = Object.keys(groups)
+
+interface Places {
+  /** Debian without Node.js. */
+  readonly image: string
+  /** Debian with its own Node.js, for n6. */
+  readonly imageWithNode: string
+  /** Holds the packages, and gets the disks of the machines. */
+  readonly directory: string
+}
+
+/** Returns the titles of the groups that have failed. */
+export async function runGroups(places: Places, chosen: readonly string[]): Promise<readonly string[]> {
+  const { image, imageWithNode, directory } = places
+  const site = await createSite(image, directory)
+  const operator = await Operator.start(image, directory)
+  await operator.install(join(directory, npmPackage))
+  await startHaproxy(site)
+  const machine = (number: number) => new Machine(number === 6 ? { ...site, image: imageWithNode } : site, number)
+  const machines: Machines = [machine(1), machine(2), machine(3), machine(4), machine(5), machine(6)]
+  const failed: string[] = []
+  for (const title of chosen) {
+    console.log(title)
+    const world = await World.open(operator, machines, directory)
+    try {
+      await world.step('The whole group', async () => await groups[title]?.(world))
+    } catch (error) {
+      await world.explain()
+      console.error(error)
+      failed.push(title)
+    } finally {
+      await world.close()
+    }
+  }
+  return failed
+}
