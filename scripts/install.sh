@@ -11,21 +11,24 @@ Usage: raft-sidecar-install NAME [SETTING=VALUE ...]
 
 The installer runs a node as a systemd service. NAME is a name that you choose,
 such as `orders`. The installer needs root, and systemd 247 or later. Running it
-again changes only what differs.
+again changes only what differs. `raft-sidecar cluster` runs it for you, and
+overwrites the settings that you give here.
 
 Commands:
   NAME [SETTING=VALUE ...]
       Install, change or start the service raft-sidecar@NAME, with hourly
-      backups. A running node restarts only if its settings have changed.
+      backups. A running node restarts only if its settings have changed. Wrong
+      settings are refused before any change. With --no-restart after NAME, the
+      node is neither started nor restarted.
   NAME --backup-log=never|with-backups|every-minute
       Choose when the log is saved beside the backups, and copied with them. A
       new service has with-backups, and one from before release 0.10 has never.
       The choice stays until you change it. You can give it among the settings.
-  --restart NAME
+  --restart NAME [--node-only]
       Restart the node, and wait until it is ready. The installer refuses if the
       node does not answer, or if the other nodes need it for their majority.
       With fewer than three voters, or without a leader, it restarts the node
-      anyway.
+      anyway. With --node-only, it does not wait for the application.
   --upgrade
       Restart each running service in the same way, after you have installed
       another release. Installing a package never restarts a node, and neither
@@ -33,6 +36,13 @@ Commands:
   --hand-over NAME FILE
       Give the application its token from this file of tokens, before the node
       requires it. Restart the application afterwards.
+  NAME --report
+      Print the release, the settings, the data and the old directories as JSON.
+  NAME --hold
+      Stop the node, and keep it stopped until --release or a reboot. Neither
+      your application nor a command of the installer starts it meanwhile.
+  NAME --release
+      End the hold, and start the node.
   --uninstall
       Remove all services. Their data, backups, settings and secrets stay.
   --look-for-backups NAME
@@ -43,10 +53,10 @@ Commands:
 Commands that stop the node, replace its data, and start it:
   NAME --restore [BACKUP] [--until TIME|INDEX] [--log PATH] [--paused]
       Go back to a backup, by default the newest on this machine, without any
-      log. If BACKUP is a directory, go to the end of its log. Stop all nodes
-      first, and run this on one machine only. --until goes back to a time or a
-      log index, and --paused pauses queues and schedules. `raft-sidecar restore
-      --help` explains the options.
+      log. If BACKUP is a directory, go to the end of its log. Run this on one
+      machine only, after --hold on all and --rejoin on the others. --until goes
+      back to a time or a log index, and --paused pauses queues and schedules.
+      `raft-sidecar restore --help` explains the options.
   NAME --restore ... --listener-at POSITION
       Keep the commands after a listener's dump. Without BACKUP, this uses the
       directory of this machine's backups, with its log.
@@ -59,7 +69,7 @@ Commands that stop the node, replace its data, and start it:
       on one machine only. First read `raft-sidecar recover --help`.
   NAME --rejoin
       Empty this node, so that it joins again. Run this on each other machine
-      after --restore or --recover.
+      before --restore or --recover, while all nodes are held.
   --keep-as OLD
       Name the folder in which --restore, --recover or --rejoin keeps the files,
       such as old-20300101T140500Z. With the same name, a repeated command only
@@ -611,28 +621,46 @@ use_name() { # NAME
   env=$settings/$name.env
 }
 
+# src/cli/cluster/agent.ts does the work that needs the node's own code.
+agent() { # COMMAND [ARGUMENT ...]
+  "$node" "$program" --agent "$name" "$@"
+}
+
+check_settings() { # [SETTING=VALUE ...]
+  check_systemd
+  find_node
+  agent --check "$@" || fail 'Cannot use these settings. Nothing was changed'
+}
+
+is_held() {
+  [ -e "/run/systemd/system/raft-sidecar@$name.service.d/raft-sidecar-hold.conf" ]
+}
+
 install_instance() { # NAME [SETTING=VALUE ...]
   use_name "$1"
   shift
   check_application_urls "$@"
   log=
+  restarts=yes
   [ -e "$env" ] || log=with-backups
   for setting; do
     case $setting in
       --backup-log=never | --backup-log=with-backups | --backup-log=every-minute) log=${setting#*=} ;;
+      --no-restart) restarts= ;;
       --backup-log*) fail "Give --backup-log=never, --backup-log=with-backups or --backup-log=every-minute" ;;
     esac
   done
   check_disks raft-sidecar
   opens=
+  [ -e "$env" ] || case " $*" in
+    *" MEMBERS="* | *" JOIN="*) ;;
+    *) fail "Give MEMBERS=n1=10.0.0.1:4000,... to found a cluster, or JOIN=10.0.0.1:4000 to join one" ;;
+  esac
+  check_settings "$@"
   install_units
   install -d -m 755 "$settings"
   [ -z "$log" ] || choose_backup_log "$log"
   if [ ! -e "$env" ]; then
-    case " $*" in
-      *" MEMBERS="* | *" JOIN="*) ;;
-      *) fail "Give MEMBERS=n1=10.0.0.1:4000,... to found a cluster, or JOIN=10.0.0.1:4000 to join one" ;;
-    esac
     put "$env" 644 "# $package/.env.example explains all settings. Restart raft-sidecar@$name after a change."
     set_setting NODE_ID "$(uname -n)"
     set_setting CLUSTER "$name"
@@ -640,7 +668,7 @@ install_instance() { # NAME [SETTING=VALUE ...]
   for setting; do
     value=${setting#*=}
     case $setting in
-      --keep-secret | --backup-log=*) ;;
+      --keep-secret | --no-restart | --backup-log=*) ;;
       PEER_SECRET_FILE=*)
         keep_credential PEER_SECRET "$value"
         keeps_secret "$@" || for part in TLS_CERT TLS_KEY TLS_CA; do rm -f "$(credential "$part")"; done
@@ -672,6 +700,11 @@ install_instance() { # NAME [SETTING=VALUE ...]
   provide_application_url
   systemctl enable --quiet "raft-sidecar@$name" "raft-sidecar-backup@$name.timer"
   systemctl start "raft-sidecar-backup@$name.timer"
+  if [ -z "$restarts" ] || is_held; then
+    [ -z "$opens" ] || fail 'Removing the tokens needs a restart. Repeat this command without --no-restart or a hold'
+    echo "raft-sidecar@$name is set up, and was not started or restarted."
+    return
+  fi
   # A node that runs must be ready again before the next machine changes. A new one may have to wait for the other
   # machines.
   if ! systemctl is-active --quiet "raft-sidecar@$name"; then
@@ -739,14 +772,17 @@ can_stop() { # NAME
 
 # Restarts a running node once the other nodes can do without it. Then it waits until this node can replace the next
 # one.
-restart() { # NAME
+restart() { # NAME [--node-only]
   for _ in 1 2 3 4 5 6 7 8 9 10; do
     answer=$(can_stop "$1")
     [ "$answer" != yes ] || break
     sleep 1
   done
   case $answer in
-    yes) start "$1" && "$node" "$program" status --instance "$1" --wait 5m ;;
+    yes)
+      start "$1"
+      if [ -n "${2:-}" ]; then agent --wait; else "$node" "$program" status --instance "$1" --wait 5m; fi
+      ;;
     idle) start "$1" ;;
     unknown) fail "Cannot restart raft-sidecar@$1, because it does not say whether the other nodes can do without it. Run \`raft-sidecar status\` on another machine. If all others are well: systemctl restart raft-sidecar@$1" ;;
     *) fail "Cannot restart raft-sidecar@$1. $answer To restart it anyway: systemctl restart raft-sidecar@$1" ;;
@@ -775,6 +811,7 @@ while_stopped() { # COMMAND [ARGUMENT ...]
     case $before in active | activating) start "$name" ;; esac
     exit "$code"
   fi
+  ! is_held || { echo "raft-sidecar@$name stays stopped until: raft-sidecar-install $name --release" && return; }
   start "$name"
   echo "Started raft-sidecar@$name."
   [ "$1" = reset ] || echo "To reset and start each other node, run there: raft-sidecar-install $name --rejoin"
@@ -859,7 +896,7 @@ upgrade() {
     fi
     if systemctl is-active --quiet "raft-sidecar@$name"; then
       # One cluster that cannot do without its node does not hold back the others.
-      (restart "$name") || refused="$refused raft-sidecar@$name"
+      (check_settings && restart "$name") || refused="$refused raft-sidecar@$name"
     elif systemctl is-failed --quiet "raft-sidecar@$name"; then
       echo "raft-sidecar@$name has failed before, and is not restarted. To see why: systemctl status raft-sidecar@$name" >&2
     elif [ -e "$env" ]; then
@@ -902,7 +939,13 @@ case ${1:-} in
     find_node
     hand_over "$3"
     ;;
-  --restart) [ $# = 2 ] || fail 'Give the name of the service' && find_node && restart "$2" ;;
+  --restart)
+    case $#${3:-} in 2 | 3--node-only) ;; *) fail 'Give the name of the service' ;; esac
+    use_name "$2"
+    ! is_held || fail "raft-sidecar@$name is held. To start it: raft-sidecar-install $name --release"
+    check_settings
+    restart "$2" "${3:-}"
+    ;;
   --look-for-backups)
     use_name "$2"
     look_for_backups
@@ -910,5 +953,14 @@ case ${1:-} in
   --upgrade) upgrade ;;
   --uninstall) uninstall ;;
   '' | -*) usage && exit 1 ;;
-  *) case ${2:-} in --restore | --recover | --rejoin | --undo | --begin-empty) replace_data "$@" ;; *) install_instance "$@" ;; esac ;;
+  *) case ${2:-} in
+    --restore | --recover | --rejoin | --undo | --begin-empty) replace_data "$@" ;;
+    --report | --hold | --release)
+      use_name "$1"
+      [ -e "$env" ] || [ "$2" = --report ] || echo "This machine has no service raft-sidecar@$name yet." >&2
+      find_node
+      agent "$2"
+      ;;
+    *) install_instance "$@" ;;
+  esac ;;
 esac

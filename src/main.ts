@@ -29,6 +29,11 @@ async function main(): Promise<void> {
     console.log(heapFlag())
     return
   }
+  if (process.argv[2] === '--agent') {
+    const { runAgent } = await import('./cli/cluster/agent.ts')
+    process.exitCode = await runAgent(process.argv.slice(3))
+    return
+  }
   const { runCommandLine } = await import('./cli/program.ts')
   const { terminalEnvironment } = await import('./cli/environment.ts')
   const environment = terminalEnvironment(async (...given) =>

@@ -40,6 +40,8 @@ const offline = [
   'storage/log/past-segments.ts',
   'storage/log/recover-log.ts',
   'storage/log/segment.ts',
+  'storage/small-files/metafile.ts',
+  'storage/small-files/newcomer-file.ts',
   'storage/snapshots/snapshot-file.ts',
   'storage/snapshots/stored-snapshot.ts',
   'store/application.ts',

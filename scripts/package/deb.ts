@@ -3,6 +3,7 @@
 
 import { chmod, cp, mkdir, readFile, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
+import { newestVersion } from '../../src/common/cluster-version.ts'
 import { version } from '../../src/common/package.ts'
 import { project } from '../build/compile.ts'
 import { inScratchDirectory, normalise, type Release, run } from './release.ts'
@@ -63,6 +64,7 @@ Architecture: ${runtime.architecture}
 Maintainer: ${await maintainer()}
 Installed-Size: ${sizeKiB}
 Depends: libc6 (>= ${runtime.glibc}), libstdc++6
+Cluster-Version: ${newestVersion}
 Section: net
 Priority: optional
 Description: Raft node beside each instance of your application

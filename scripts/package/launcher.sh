@@ -21,7 +21,7 @@ find_heap_flag() { # [ARGUMENT ...]
 trap 'exit 130' INT
 trap 'exit 143' TERM
 # Only these commands load the whole store.
-case ${1:-} in run | verify | restore | recover) heap_flag=$(find_heap_flag "$@") ;; *) heap_flag= ;; esac
+case ${1:-} in run | verify | restore | recover | --agent) heap_flag=$(find_heap_flag "$@") ;; *) heap_flag= ;; esac
 # The C library would keep free memory for each thread of the node, 4 to 8 MiB in all.
 [ "${1:-}" != run ] || export MALLOC_ARENA_MAX="${MALLOC_ARENA_MAX:-1}"
 exec "$root/runtime/node" ${heap_flag:+"$heap_flag"} "$root/dist/main.js" "$@"

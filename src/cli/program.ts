@@ -5,6 +5,7 @@ import { Command, CommanderError, Option } from 'commander'
 import type { Client } from '../js/client/client.ts'
 import { newPeerSecret } from '../server/config/config.ts'
 import { addCheckHooksCommand } from './check-hooks-program.ts'
+import { addClusterCommands } from './cluster/program.ts'
 import { addTokenCommands, showCaller } from './commands/access.ts'
 import { listActions } from './commands/audit.ts'
 import { defaultMaxAge, type SnapshotFlags, snapshot } from './commands/backup.ts'
@@ -170,6 +171,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .action(() => environment.run())
 
   addDevCommand(program, environment, done)
+  addClusterCommands(program, environment, done)
 
   command(
     'status',

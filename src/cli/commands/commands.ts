@@ -158,7 +158,7 @@ async function waitUntilReady(
 }
 
 /** Returns why the node is not ready, or null if it is. `advice` is appended if the sidecar cannot be reached. */
-function whyNotReady(client: Client, advice: string): Promise<string | null> {
+export function whyNotReady(client: Client, advice: string): Promise<string | null> {
   return client.ready().then(
     ({ ready, detail }) => (ready ? null : (/^\[-\](.*)/m.exec(detail)?.[1] ?? 'the node is not ready')),
     // The sidecar may still be starting.
@@ -171,7 +171,7 @@ function whyNotReady(client: Client, advice: string): Promise<string | null> {
  * late. So this sends a barrier request, which makes the node notice now, and waits until old commands are replayed.
  * The replay may give wrong results, so readiness is checked again afterwards.
  */
-async function whyApplicationIsNotReady(client: Client, advice: string): Promise<string | null> {
+export async function whyApplicationIsNotReady(client: Client, advice: string): Promise<string | null> {
   if ((await client.status()).application === null) return null
   const failure = await client.barrier({ timeoutMs: barrierMs }).then(() => null, messageOf)
   return (await whyNotReady(client, advice)) ?? failure

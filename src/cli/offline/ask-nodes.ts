@@ -43,7 +43,7 @@ export const askNodes: AskNodes = async (asking, addresses) => {
 }
 
 /** Whether any process accepts TCP connections at this address. */
-function isListening({ host, port }: Address): Promise<boolean> {
+export function isListening({ host, port }: Address): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, timeout: connectTimeoutMs })
     const end = (accepted: boolean) => {

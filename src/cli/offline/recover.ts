@@ -5,7 +5,9 @@ import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { exitCodes, FatalError } from '../../server/base/errors.ts'
 import { type DirectoryConfig, formatAddress } from '../../server/config/config.ts'
+import { latestOf } from '../../server/founding/beginning.ts'
 import { nodeName } from '../../server/raft/configuration.ts'
+import type { EntryId } from '../../server/raft/entry.ts'
 import { refuseUsed } from '../../server/recovery/new-directory.ts'
 import { considerOthers } from '../../server/recovery/others.ts'
 import { planRecovery, type RecoveryPlan } from '../../server/recovery/recover.ts'
@@ -28,6 +30,8 @@ export interface RecoverOptions {
   readonly keepAs?: string
   /** Indexes of log entries that the new cluster leaves out, such as an entry that crashes the store. */
   readonly without?: readonly number[]
+  /** The highest index and term on the stopped machines. The new cluster begins after them. */
+  readonly above?: EntryId
   readonly askNodes: AskNodes
   /** Prints a sentence before anything is changed. */
   readonly warn: (sentence: string) => void
@@ -69,7 +73,10 @@ interface Directories {
 }
 
 /** Writes the data of a new one-member cluster into `target`, from the surviving member's directory `source`. */
-async function recoverTo({ source, target, replacement }: Directories, options: RecoverOptions): Promise<Printed> {
+export async function recoverTo(
+  { source, target, replacement }: Directories,
+  options: RecoverOptions,
+): Promise<Printed> {
   const survivor = await openSurvivor(nodeDisk, source)
   try {
     if (replacement === null) await refuseUsed(nodeDisk, target)
@@ -88,7 +95,9 @@ async function recoverTo({ source, target, replacement }: Directories, options: 
     const others = considerOthers(last, await askMembers(survivor, options))
     if (others.objections.length > 0 && !options.force)
       return refusedFor(others.objections, { ...found, recovered: false })
-    const plan = await planRecovery(survivor, { ...replayOptions(options.warn), without })
+    // Files from an old directory replace those of a later cluster, whose commands the application may have.
+    const isUndone = survivor.isUndone || (replacement !== null && source !== target)
+    const plan = await planRecovery({ ...survivor, isUndone }, { ...replayOptions(options.warn), without })
     const warning = warningsOf(survivor, plan, without).join('\n') || null
     const warned = (json: object, text: string) =>
       warning === null ? { json, text } : { json: { ...json, warning }, text: `${text}\n${warning}` }
@@ -105,13 +114,29 @@ Nothing was changed. With --accept-loss, ${name} becomes the only member of a ne
       options.warn([kept, warning, whatIsKept(replacement)].filter((each) => each !== null).join('\n'))
     }
     const after = await carryOut(plan, {
-      ...{ directory: target, identity: plan.identity, replacement, segmentBytes },
-      ...{ others: others.last, sources: replacement === null ? [source] : [], isPaused: false },
+      directory: target,
+      identity: plan.identity,
+      replacement,
+      segmentBytes,
+      others: latestOf(others.last, options.above ?? last),
+      sources: replacement === null ? [source] : [],
+      isPaused: false,
     })
     const text = `${replacement ? 'Recovered' : 'Created'} ${target}: ${name} is the only member of a new cluster ${identity.cluster}, with everything through entry ${last.index} of the old one.
 ${nextSteps(name, after)}`
     const old = replacement && { oldDirectory: replacement.oldDirectory }
     return warned({ ...found, recovered: true, dataDir: target, after, ...old }, text)
+  } finally {
+    await survivor.close()
+  }
+}
+
+/** Replays the log of this directory as a recovery would, and changes nothing. */
+export async function tryRecovery(source: string, without: readonly number[]) {
+  const survivor = await openSurvivor(nodeDisk, source)
+  try {
+    const plan = await planRecovery(survivor, { ...replayOptions(() => {}), without })
+    return { last: plan.last, warnings: warningsOf(survivor, plan, without) }
   } finally {
     await survivor.close()
   }

@@ -5,6 +5,8 @@ import { basename } from 'node:path'
 import { crc32 } from '../../common/checksums.ts'
 import { exitCodes, FatalError } from '../../server/base/errors.ts'
 import { type DirectoryConfig, formatAddress } from '../../server/config/config.ts'
+import { latestOf } from '../../server/founding/beginning.ts'
+import type { EntryId } from '../../server/raft/entry.ts'
 import { refuseUsed } from '../../server/recovery/new-directory.ts'
 import { considerOthers } from '../../server/recovery/others.ts'
 import { replacingName } from '../../server/storage/directory/judge-directory.ts'
@@ -27,8 +29,14 @@ export interface RestoreSettings extends UntilSettings {
   readonly replace?: boolean
   /** Name of the old directory into which `replace` moves the current files. */
   readonly keepAs?: string | undefined
+  /** What the new files record about this restore. By default, that is its point or its file. */
+  readonly choice?: string
+  /** The highest index and term on the stopped machines. The new cluster begins after them. */
+  readonly above?: EntryId
   readonly askNodes: AskNodes
 }
+
+export const lackOfState = 'This backup does not hold the state of the application, only the keys.'
 
 export async function restore(config: DirectoryConfig, path: string, settings: RestoreSettings): Promise<Printed> {
   const { dataDir, nodeId: name, peerAddress } = config
@@ -46,7 +54,7 @@ export async function restore(config: DirectoryConfig, path: string, settings: R
   const isHeld = settings.replace && (!settings.dryRun || existsSync(`${dataDir}/${replacingName}`))
   const point = settings.until === undefined ? basename(path) : `--until ${settings.until}`
   const choice = settings.listenerAt === undefined ? point : `${point} --listener-at ${settings.listenerAt}`
-  const named = { ...settings, command: 'restore', choice } as const
+  const named = { choice, ...settings, command: 'restore' } as const
   return isHeld ? await replacing(dataDir, named, run) : ((await answerIfRepeated(dataDir, named)) ?? (await run(null)))
 }
 
@@ -54,7 +62,7 @@ export async function restore(config: DirectoryConfig, path: string, settings: R
 async function restoreWith(
   config: DirectoryConfig & { readonly peerAddress: string },
   { plan, replacement }: { readonly plan: ReadPlan; readonly replacement: Replacement | null },
-  { force = false, paused = false, replace = false, dryRun = false, askNodes, warn }: RestoreSettings,
+  { force = false, paused = false, replace = false, dryRun = false, above, askNodes, warn }: RestoreSettings,
 ): Promise<Printed> {
   const { nodeId: name, cluster, peerAddress, dataDir, segmentBytes } = config
   const { backup } = plan
@@ -66,7 +74,6 @@ async function restoreWith(
   }
   const { index, term, timestampMs } = plan.last
   const lacksState = config.appUrl !== null && !plan.hasState
-  const lack = 'This backup does not hold the state of the application, only the keys.'
   const json = {
     ...{ dataDir, cluster, node: name, index, term, renamed: !isOfThisName, lacksState },
     ...('end' in plan && {
@@ -79,7 +86,11 @@ async function restoreWith(
     }),
   }
   if (dryRun) {
-    const lines = [...(lacksState ? [lack] : []), describePlan(plan), 'This was a dry run, so nothing was changed.']
+    const lines = [
+      ...(lacksState ? [lackOfState] : []),
+      describePlan(plan),
+      'This was a dry run, so nothing was changed.',
+    ]
     return { json: { ...json, dryRun }, text: lines.join('\n') }
   }
   const places = config.members?.map((member) => member.peerAddress) ?? config.join?.map(formatAddress) ?? []
@@ -90,7 +101,7 @@ async function restoreWith(
   const { objections, last: others } = considerOthers({ index, term }, asked)
   if (objections.length > 0 && !force) return refusedFor(objections, { cluster, node: name, index, term })
 
-  if (lacksState) warn(lack)
+  if (lacksState) warn(lackOfState)
   if ('end' in plan || replacement !== null || plan.hasListeners) warn(describePlan(plan))
   if (replacement !== null) warn(whatIsKept(replacement))
   const identity = { cluster, name, peerAddress }
@@ -99,7 +110,7 @@ async function restoreWith(
     identity,
     replacement,
     segmentBytes,
-    others,
+    others: latestOf(others, above ?? others),
     isPaused: paused,
   })
   const text = [

@@ -1,0 +1,218 @@
+// The subcommands of `raft-sidecar cluster`, on the operator's computer. That computer keeps nothing between two runs.
+
+import { createHash, randomBytes } from 'node:crypto'
+import { createReadStream } from 'node:fs'
+import { readdir, stat } from 'node:fs/promises'
+import { hostname, userInfo } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { messageOf } from '../../server/base/errors.ts'
+import { newPeerSecret, parsePeerSecrets } from '../../server/config/config.ts'
+import { settings } from '../../server/config/settings.ts'
+import { newTokenLine, parseTokens } from '../../server/config/tokens.ts'
+import type { CliEnvironment } from '../environment.ts'
+import { usageError } from '../failure.ts'
+import { parsePoint } from '../offline/point.ts'
+import type { Printed } from '../sidecar-call.ts'
+import { oneLine, printable } from '../terminal.ts'
+import { type Convergence, converge } from './converge.ts'
+import type { ClusterFile } from './file.ts'
+import type { Sightings } from './observe/report.ts'
+import { planApply } from './plan/apply.ts'
+import { planGoingBack } from './plan/going-back.ts'
+import { refusePlan } from './plan/plan.ts'
+import { type SecretWishes, tokensNamed } from './plan/secrets.ts'
+import type { WayBack } from './plan/source.ts'
+import { dataHolders } from './plan/survey.ts'
+import { type ClusterOutline, readOutline, readPlainText } from './read-file.ts'
+import { RemoteMachines, type RemoteOptions } from './remote.ts'
+import { shellWord } from './ssh.ts'
+import { clusterStatus, diagnoses, reportingMachines } from './status.ts'
+
+export interface ClusterFlags {
+  readonly file: string
+  readonly json?: boolean
+  readonly yes?: boolean
+  readonly dryRun?: boolean
+  readonly new?: boolean
+  readonly beginEmpty?: boolean
+  readonly restart?: boolean
+  readonly rotate?: string
+  readonly retire?: string
+  readonly secrets?: string
+  readonly until?: string
+  readonly backup?: string
+  readonly listenerAt?: number
+  readonly paused?: boolean
+  readonly from?: string
+  readonly without?: readonly number[]
+  readonly gone?: readonly string[]
+}
+
+export async function showCluster(flags: ClusterFlags, environment: CliEnvironment): Promise<Printed> {
+  const outline = await readOutline(flags.file)
+  return clusterStatus(outline, await look(outline, environment, true))
+}
+
+export async function showClusterSecret(
+  flags: ClusterFlags,
+  environment: CliEnvironment,
+  name: string,
+): Promise<Printed> {
+  const outline = await readOutline(flags.file)
+  const seen = await look(outline, environment, false)
+  const reporting = reportingMachines(outline, seen).filter(({ setUp }) => setUp !== 'none')
+  const { secrets, handedToken } =
+    dataHolders(reporting)[0] ?? reporting[0] ?? refusePlan(`No machine has secrets.\n${diagnoses(outline, seen)}`)
+  const known = new Map([
+    ['application', handedToken],
+    ...secrets.tokens.map((each) => [each.name, tokensNamed(secrets, each.name).at(-1)] as const),
+    ['APP_SECRET', secrets.app.at(-1)],
+    ['secret', secrets.peer.at(-1)],
+    ['tokens', secrets.tokens.map((each) => `${each.name} ${each.role} ${each.token}`).join('\n')],
+  ])
+  const names = [...known.keys()].filter((each) => known.get(each))
+  environment.makeOutputPrivate()
+  return {
+    text: known.get(name) || refusePlan(`The cluster has no secret named ${name}. It has: ${names.join(', ')}.`),
+  }
+}
+
+async function look(outline: ClusterOutline, environment: CliEnvironment, readsOld: boolean): Promise<Sightings> {
+  const options = { outline, packages: null, inspection: { readsOld, dials: null }, backup: null, say() {} }
+  const machines = new RemoteMachines({ ...options, hasTerminal: environment.confirm !== null })
+  await machines.connect()
+  return await machines.observe().finally(() => machines.close())
+}
+
+export function applyFile(flags: ClusterFlags, environment: CliEnvironment): Promise<Printed> {
+  if (flags.beginEmpty && !flags.new) throw usageError('--begin-empty needs --new')
+  return change(flags, environment, {
+    command: 'raft-sidecar cluster apply',
+    goesBack: false,
+    backup: null,
+    planner:
+      (file, secrets) =>
+      (seen, { isRepeat }) =>
+        planApply(file, seen, isRepeat ? secrets : { ...flags, ...secrets }),
+  })
+}
+
+export async function restoreCluster(flags: ClusterFlags, environment: CliEnvironment): Promise<Printed> {
+  const { until, backup = null, listenerAt, paused = false } = flags
+  if (until !== undefined) parsePoint(until)
+  const found = backup === null ? null : await readBackup(backup)
+  const way = { kind: 'restore', backup, until, listenerAt, paused, digest: found?.digest ?? null } as const
+  return await change(flags, environment, { ...goingBack(way, flags), backup: found })
+}
+
+export function recoverCluster(flags: ClusterFlags, environment: CliEnvironment): Promise<Printed> {
+  const way = { kind: 'recover', from: flags.from?.replace(/\/$/, '') ?? null, without: flags.without ?? [] } as const
+  return change(flags, environment, { ...goingBack(way, flags), backup: null })
+}
+
+interface Change extends Pick<RemoteOptions, 'backup'> {
+  readonly command: string
+  readonly goesBack: boolean
+  planner(file: ClusterFile, secrets: SecretWishes): Convergence['plan']
+}
+
+function goingBack(way: WayBack, flags: ClusterFlags): Omit<Change, 'backup'> {
+  const { until, backup, listenerAt, paused, from, without, gone, secrets } = flags
+  const words = Object.entries({ until, backup, 'listener-at': listenerAt, paused, from, without, gone, secrets })
+    .filter(([, value]) => value !== undefined)
+    .flatMap(([name, value]) => (value === true ? [`--${name}`] : [`--${name}`, String(value)]))
+    .map((word) => (/^[\w./:,+-]+$/.test(word) ? word : shellWord(oneLine(word))))
+  const command = ['raft-sidecar cluster', way.kind, ...words].join(' ')
+  return {
+    command,
+    goesBack: true,
+    planner:
+      (file, wishes) =>
+      (seen, { trials }) =>
+        planGoingBack(file, seen, { ...wishes, command, way, gone: gone ?? [], trials }),
+  }
+}
+
+async function change(
+  flags: ClusterFlags,
+  environment: CliEnvironment,
+  { command, goesBack, backup, planner }: Change,
+) {
+  const outline = await readOutline(flags.file)
+  const file = await outline.readRest()
+  const plan = planner(file, { fresh: freshSecrets(), supplied: await readSupplied(flags.secrets, file.name) })
+  const say = (line: string) => void environment.stdout(`${printable(line)}\n`)
+  const dials = goesBack ? file.machines.map(({ id, address }) => ({ id, peerAddress: address })) : null
+  const machines = new RemoteMachines({
+    outline,
+    packages: new Map(file.machines.map((machine) => [machine.id, machine.package])),
+    inspection: { readsOld: goesBack, dials },
+    backup,
+    hasTerminal: environment.confirm !== null,
+    say,
+  })
+  const agrees = async () =>
+    flags.yes === true ||
+    (environment.confirm?.('Go on?') ?? refusePlan('Nothing was changed. Without a terminal, add --yes.'))
+  try {
+    await machines.connect()
+    if (!flags.dryRun) await machines.lock(`${userName()}@${hostname()} (${command}, process ${process.pid})`)
+    const seen = await converge({ machines, plan, agrees: flags.dryRun ? null : agrees, say, pause: () => delay(1000) })
+    return flags.dryRun ? {} : { text: diagnoses(outline, seen) }
+  } finally {
+    await machines.close()
+  }
+}
+
+/** In a container, the user may have no name. */
+function userName(): string {
+  try {
+    return userInfo().username
+  } catch {
+    return 'unknown'
+  }
+}
+
+function freshSecrets(): SecretWishes['fresh'] {
+  const drawn = new Map([
+    ['secret', newPeerSecret()],
+    ['APP_SECRET', `whsec_${randomBytes(24).toString('base64')}`],
+  ])
+  return (name) => {
+    if (!drawn.has(name)) drawn.set(name, String(newTokenLine(name, 'read').split(' ').at(-1)))
+    return String(drawn.get(name))
+  }
+}
+
+async function readSupplied(directory: string | undefined, name: string): Promise<SecretWishes['supplied']> {
+  if (directory === undefined) return { peer: [], app: [], tokens: [] }
+  const names = ['peer.secret', 'app.secret', `${name}.tokens`]
+  const [peer, app, tokens] = await Promise.all(
+    names.map(async (each) => (await readPlainText(join(directory, each)))?.trim()),
+  )
+  if (!peer && !app && !tokens) throw usageError(`--secrets: ${directory} has none of the files ${names.join(', ')}`)
+  const peers = peer ? parsePeerSecrets(peer) : []
+  if (peers === null || (app && !new RegExp(Object(settings.properties.APP_SECRET).pattern).test(app)))
+    throw usageError(`--secrets: ${peers === null ? 'peer.secret' : 'app.secret'} does not hold such a secret`)
+  return {
+    peer: peers,
+    app: app ? app.split(/[\s,]+/).reverse() : [],
+    tokens: tokens ? parseTokens(tokens, join(directory, `${name}.tokens`)) : [],
+  }
+}
+
+/** Finds the files of --backup, and a digest of their content. */
+async function readBackup(path: string) {
+  try {
+    const isDirectory = (await stat(path)).isDirectory()
+    const names = isDirectory ? (await readdir(path)).filter((name) => /^[^.\n].*\.(snapshot|log)$/.test(name)) : []
+    const files = isDirectory ? names.sort().map((name) => join(path, name)) : [path]
+    if (files.length === 0) throw new Error('it has no file that ends in .snapshot. Subdirectories do not count')
+    const hash = createHash('sha256')
+    for (const file of files) for await (const chunk of createReadStream(file)) hash.update(chunk)
+    return { files, isDirectory, digest: hash.digest('hex') }
+  } catch (error) {
+    throw usageError(`Cannot read the backup ${path}: ${messageOf(error)}`)
+  }
+}

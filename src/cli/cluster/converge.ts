@@ -1,0 +1,104 @@
+// The loop of every changing command: observe, plan, ask, and carry out, until the plan is empty.
+
+import { messageOf } from '../../server/base/errors.ts'
+import { cliExitCodes } from '../exit-codes.ts'
+import { CliFailure } from '../failure.ts'
+import type { Sightings } from './observe/report.ts'
+import {
+  type CommandPlan,
+  PlanRefusal,
+  type PlanStep,
+  refusePlan,
+  type SourceTrial,
+  type SourceTrials,
+  type TrialOutcome,
+} from './plan/plan.ts'
+
+export interface MachineAccess {
+  observe(): Promise<Sightings>
+  tryOut(trial: SourceTrial): Promise<TrialOutcome>
+  carryOut(step: PlanStep): Promise<void>
+}
+
+export interface Convergence {
+  readonly machines: MachineAccess
+  /** `isRepeat`: a whole plan has run, so flags such as --restart have done their work. */
+  plan(seen: Sightings, known: { readonly trials: SourceTrials; readonly isRepeat: boolean }): CommandPlan | SourceTrial
+  /** Null for a dry run. */
+  readonly agrees: (() => Promise<boolean>) | null
+  say(line: string): void
+  /** Waits about a second. */
+  pause(): Promise<void>
+}
+
+/** No command needs more than five plans, unless something else changes the machines. */
+const maxPlans = 8
+/** How often the command looks again while it waits for an election. */
+const maxLooks = 20
+
+/** Resolves with the last view of the machines. */
+export async function converge(options: Convergence): Promise<Sightings> {
+  const { machines, agrees, say } = options
+  const trials: SourceTrials[number][] = []
+  const shown = new Set<string>()
+  let isRepeat = false
+  let count = 0
+  for (let plans = 0; plans < maxPlans; plans++) {
+    const { seen, plan } = await observeAndPlan(options, trials, isRepeat)
+    const steps = plan.stages.flat()
+    // Waiting and backups harm nothing, so they need no second consent.
+    const isNews = (step: PlanStep) => !shown.has(linesOf(step)) && !['wait', 'back-up'].includes(step.action.type)
+    const asks = steps.length > 0 && (plans === 0 || steps.some(isNews))
+    if (asks) say(`${plans === 0 ? 'Plan' : '\nFurther steps'}:\n${steps.map(linesOf).join('\n')}\n`)
+    for (const note of plan.notes) if (asks || (!isRepeat && !shown.has(note))) say(note)
+    for (const line of [...steps.map(linesOf), ...plan.notes]) shown.add(line)
+    if (steps.length === 0 || agrees === null) {
+      say(steps.length > 0 ? 'This was a dry run, so nothing was changed.' : count > 0 ? 'Done.' : 'Nothing to do.')
+      return seen
+    }
+    if (asks && !(await agrees()))
+      refusePlan(count === 0 ? 'Nothing was changed.' : 'The work is unfinished. Run `raft-sidecar cluster status`.')
+    for (const stage of plan.stages.slice(0, plan.certainStages)) {
+      for (const { on, what } of stage) say(`${++count}. ${on}: ${what}`)
+      await carryOutAll(machines, stage)
+    }
+    isRepeat ||= plan.certainStages === undefined
+  }
+  return refusePlan('The machines keep differing from the file. Run `raft-sidecar cluster status` to see why.')
+}
+
+async function observeAndPlan(
+  { machines, plan, say, pause }: Convergence,
+  trials: SourceTrials[number][],
+  isRepeat: boolean,
+) {
+  let seen = await machines.observe()
+  for (let looks = 1; ; ) {
+    try {
+      const planned = plan(seen, { trials, isRepeat })
+      if ('stages' in planned) return { seen, plan: planned }
+      say(`Checking what ${planned.on} can ${planned.source.kind}.`)
+      trials.push({ ...planned, outcome: await machines.tryOut(planned) })
+    } catch (error) {
+      if (!(error instanceof PlanRefusal && error.mayPass) || looks++ >= maxLooks) throw error
+      if (looks === 3) say('Waiting for the nodes to settle.')
+      await pause()
+      seen = await machines.observe()
+    }
+  }
+}
+
+/** Lets every step of the stage end, so that one bad machine does not keep the others from starting. */
+async function carryOutAll(machines: MachineAccess, stage: readonly PlanStep[]): Promise<void> {
+  const failures: string[] = []
+  const run = (step: PlanStep) =>
+    machines.carryOut(step).catch((error) => failures.push(`Failed on ${step.on} (${step.what}): ${messageOf(error)}`))
+  await Promise.all(stage.map(run))
+  if (failures.length === 0) return
+  const next = 'Fix the cause, and run the same command again. It continues where it has stopped.'
+  throw new CliFailure(cliExitCodes.refused, 'step-failed', `${failures.join('\n')}\n${next}`)
+}
+
+function linesOf({ on, what, details = [] }: PlanStep): string {
+  return [`  ${on}: ${what}`, ...details].join('\n        ')
+}

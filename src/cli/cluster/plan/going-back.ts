@@ -1,0 +1,173 @@
+// Plans `cluster restore` and `cluster recover`. All other machines are emptied BEFORE the source gets its new data.
+// Before that one step no new cluster exists, and after it no old one. So the machines may reboot at any moment.
+
+import { latestOf } from '../../../server/founding/beginning.ts'
+import type { ClusterFile } from '../file.ts'
+import type { Sightings } from '../observe/report.ts'
+import {
+  type CommandPlan,
+  listNames,
+  PlanRefusal,
+  partialPlan,
+  refusePlan,
+  type SourceTrial,
+  type SourceTrials,
+  stepOn,
+  waitStep,
+} from './plan.ts'
+import { planHandOver, planSecrets, type SecretWishes } from './secrets.ts'
+import { backupSteps, changeFor, type MachineChange, refuseHarmfulChanges, setUpStep } from './setup.ts'
+import { chooseDataSource, describeLosses, identifyChoice, type WayBack } from './source.ts'
+import {
+  couldElect,
+  type DataHolder,
+  dataCopies,
+  dataHolders,
+  guideAmong,
+  listsMember,
+  type MachineSurvey,
+  planRollBacks,
+  refuseSeveralClusters,
+  surveyMachines,
+} from './survey.ts'
+
+export interface GoingBackWishes extends SecretWishes {
+  /** The command as the operator would type it again. */
+  readonly command: string
+  readonly way: WayBack
+  readonly gone: readonly string[]
+  readonly trials: SourceTrials
+}
+
+export function planGoingBack(file: ClusterFile, seen: Sightings, wishes: GoingBackWishes): CommandPlan | SourceTrial {
+  const { command, way, gone, trials } = wishes
+  const survey = surveyMachines(file, seen, gone)
+  const { wanted } = survey
+  refuseAnswering(seen, survey, gone)
+  const rollBacks = planRollBacks(survey)
+  if (rollBacks) return rollBacks
+  refuseHarmfulChanges(file, wanted)
+  const holders = dataHolders(wanted)
+  if (way.kind === 'restore' || way.from === null) refuseSeveralClusters(holders)
+  const [newest] = holders
+  const members = holders.filter(({ id, data }) => data.cluster === newest?.data.cluster && listsMember(newest, id))
+  const secrets = planSecrets(file, members.length > 0 ? members : wanted, wishes)
+  const changes = wanted.map((machine) => changeFor(file, machine, secrets))
+  const choice = identifyChoice(way, wanted)
+  if (isDone(way, choice, holders)) return planFinishing(way, changes)
+
+  refuseOutsiders(survey, gone)
+  const behind = wanted.filter(({ listed }) => listed.package.clusterVersion !== file.package.clusterVersion)
+  if (behind.length > 0) refusePlan(`A new cluster needs one release. Remove the \`package\` of ${listNames(behind)}.`)
+  const chosen = chooseDataSource(way, changes, trials)
+  if (!('outcome' in chosen)) return chosen
+  const handOver = planHandOver(wanted, secrets)
+  if (handOver.length > 0) return partialPlan([handOver], secrets.notes)
+
+  const source = { id: chosen.on }
+  const others = wanted.filter(({ id }) => id !== source.id)
+  const holds = wanted
+    .filter(({ hold, state }) => hold !== command || state === 'running')
+    .map((machine) => stepOn(machine, 'stop the node, and keep it stopped', { type: 'hold', command }))
+  const copies = dataCopies([...wanted, ...survey.removed])
+  const above = copies.reduce((highest, { last }) => latestOf(highest, last), { index: 0, term: 0 })
+  const stages = [
+    holds,
+    setUpStopped(changes),
+    others
+      .filter(({ files }) => files !== 'join-only')
+      .map((machine) => stepOn(machine, 'set its files aside', { type: 'set-aside' })),
+    [stepOn(source, chosen.what, { type: 'begin', source: chosen.source, origin: { choice, gone }, above })],
+    [releaseStep(source)],
+    others.map(releaseStep),
+    wanted.map(waitStep),
+  ]
+  const notes = [
+    ...describeLosses(chosen, wanted),
+    gone.length > 0 &&
+      `SWITCH OFF ${gone.join(', ')} first. Machines that are only cut off could go on as a second cluster.`,
+    holders.length > 0 &&
+      'Each machine keeps its present files. `raft-sidecar cluster status` says how to go back to them.',
+    wanted.every(({ setUp }) => setUp === 'none') &&
+      'The machines get new tokens and secrets, unless --secrets has the earlier ones.',
+    ...secrets.notes,
+  ].filter((note) => note !== false)
+  // A log can grow until its node has stopped, so the source is chosen again afterwards.
+  return holds.length > 0 ? { stages, notes, certainStages: 1 } : { stages, notes }
+}
+
+function releaseStep(machine: { readonly id: string }) {
+  return stepOn(machine, 'start the node', { type: 'release' })
+}
+
+function setUpStopped(changes: readonly MachineChange[]) {
+  return changes
+    .filter(({ restartFor, others }) => restartFor.length + others.length > 0)
+    .map((change) => setUpStep(change, 'set up the node, without starting it', { node: 'keep', isJoinOnly: true }))
+}
+
+/** Whether the cluster that this command wants exists. It may have taken writes, which a second run would lose. */
+function isDone(way: WayBack, choice: string, holders: readonly DataHolder[]): boolean {
+  if (holders.some(({ data, node }) => data.cluster !== holders[0]?.data.cluster || node?.isForked)) return false
+  const hasLeader = guideAmong(holders) !== undefined
+  const isMade = holders.some(({ data }) => data.origin?.choice === choice)
+  if (way.kind === 'recover' && way.from === null && way.without.length === 0 && hasLeader) return true
+  if (!isMade || hasLeader || couldElect(holders)) return isMade
+  if (way.kind === 'recover' && !way.from?.includes('/')) return false
+  return refusePlan(
+    'The cluster has already gone back to that data, and has lost its majority since. To keep its later writes, run a plain `raft-sidecar cluster recover`.',
+  )
+}
+
+function planFinishing(way: WayBack, changes: readonly MachineChange[]): CommandPlan {
+  const machines = changes
+    .map(({ machine }) => machine)
+    .filter(({ setUp, state }) => setUp !== 'none' && state !== 'removed')
+  const stopped = machines.filter(({ hold, state }) => hold !== null || state !== 'running')
+  const late = machines.filter((machine) => stopped.includes(machine) || machine.firstTry || !machine.node?.hasLeader)
+  const note =
+    way.kind === 'recover' && way.from === null
+      ? 'The cluster has a majority, so it needs no further recovery.'
+      : 'The cluster has already gone back to that data. It keeps every write since then.'
+  const backups = backupSteps(changes.filter(({ machine }) => machine.backups !== 'current'))
+  return { stages: [stopped.map(releaseStep), late.map(waitStep), backups], notes: [note] }
+}
+
+function refuseAnswering(seen: Sightings, { wanted }: MachineSurvey, gone: readonly string[]): void {
+  for (const id of gone) {
+    const sighting = seen.get(id)
+    const witness = wanted.find(({ listening }) => listening.includes(id))
+    if (witness || (sighting && ('report' in sighting || sighting.answers)))
+      refusePlan(`${id} is not gone: it answers ${witness?.id ?? 'ssh'}. Switch it off, or take it out of --gone.`)
+  }
+  if (wanted.length === 0) refusePlan('Every machine is gone. List new ones in the file, and restore with --backup.')
+}
+
+/** A member that the command does not empty could continue the old cluster. */
+function refuseOutsiders({ wanted, removed }: MachineSurvey, gone: readonly string[]): void {
+  const holders = dataHolders(wanted)
+  const outside = holders
+    .filter((holder) => holders.find(({ data }) => data.cluster === holder.data.cluster) === holder)
+    .flatMap(({ data }) => data.members)
+    .filter((member) => !gone.includes(member.id) && !wanted.some(({ id }) => id === member.id))
+  const answering = outside.filter(
+    ({ id }) => removed.some((machine) => machine.id === id) || wanted.some(({ listening }) => listening.includes(id)),
+  )
+  if (answering.length > 0)
+    refusePlan(
+      `${listNames(answering)} would keep the old cluster's data. List each such member in the file without \`removed\`, or switch it off.`,
+    )
+  const voters = outside.filter(({ isVoter }) => isVoter)
+  if (voters.length > 0)
+    refusePlan(
+      `The cluster also has ${listNames(voters)}. List each such member in the file, or switch it off and add --gone ${[...gone, ...voters.map(({ id }) => id)].join()}.`,
+    )
+  const doubled = wanted.find(
+    ({ id, state }) => state !== 'running' && wanted.some((each) => each.listening.includes(id)),
+  )
+  if (doubled)
+    throw new PlanRefusal(
+      `The node on ${doubled.listed.ssh} is stopped, but ${doubled.id} answers the other machines. Correct \`ssh\`, or switch the old machine off.`,
+      { mayPass: true },
+    )
+}

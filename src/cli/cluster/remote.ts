@@ -1,0 +1,170 @@
+// The operator's side of the machines: connects to all of them, takes their locks, and asks their agents.
+
+import { basename } from 'node:path'
+import { messageOf } from '../../server/base/errors.ts'
+import type { AgentRequest } from './agent.ts'
+import type { MachineAccess } from './converge.ts'
+import { type Deb, debFacts } from './deb.ts'
+import type { SettingValues } from './file.ts'
+import type { ReportOptions } from './observe/inspect.ts'
+import { reportVersion, type ServiceReport, type Sighting, type Sightings } from './observe/report.ts'
+import { type PlanStep, refusePlan, type SourceTrial, type TrialOutcome } from './plan/plan.ts'
+import type { ClusterOutline } from './read-file.ts'
+import { debHome, installedDebScript } from './service.ts'
+import { LoginError, SshSession, shellWord } from './ssh.ts'
+
+export interface RemoteOptions {
+  readonly outline: ClusterOutline
+  /** The machines' own packages. Null for a command that only reads, and can use any installed agent. */
+  readonly packages: ReadonlyMap<string, Deb> | null
+  readonly inspection: ReportOptions
+  /** The files of --backup. */
+  readonly backup: { readonly files: readonly string[]; readonly isDirectory: boolean } | null
+  readonly hasTerminal: boolean
+  say(line: string): void
+}
+
+interface Link {
+  readonly session: SshSession
+  /** The agent's program, as a word for the shell. */
+  program?: string
+  installedBuild?: string
+  /** The variables that size the heap for a restore or a recovery. */
+  heap?: string
+  readonly uploaded: Set<string>
+}
+
+const waitMs = 5 * 60_000
+
+export class RemoteMachines implements MachineAccess {
+  readonly #options: RemoteOptions
+  readonly #links = new Map<string, Link | LoginError>()
+
+  constructor(options: RemoteOptions) {
+    this.#options = options
+  }
+
+  async connect(): Promise<void> {
+    const machines = this.#options.outline.machines.filter(({ ssh }) => ssh !== null)
+    const open = async ({ id, ssh }: (typeof machines)[number], mayAsk: boolean) => {
+      const session = await SshSession.open(String(ssh), mayAsk).catch((error: LoginError) => error)
+      this.#links.set(id, session instanceof SshSession ? { session, uploaded: new Set() } : session)
+    }
+    await Promise.all(machines.map((machine) => open(machine, false)))
+    // Questions of several connections would mix on one terminal.
+    for (const machine of this.#options.hasTerminal ? machines : []) {
+      const link = this.#links.get(machine.id)
+      if (link instanceof LoginError && link.needsPerson) await open(machine, true)
+    }
+  }
+
+  /** Locks the machines in the order of their names, so that one of two operators gets all of them. */
+  async lock(operator: string): Promise<void> {
+    for (const id of [...this.#links.keys()].sort()) {
+      if (this.#links.get(id) instanceof LoginError) continue
+      const holder = (seconds: number) =>
+        this.#link(id)
+          .session.run(
+            `if flock -w ${seconds} 9; then printf %s ${shellWord(`${operator} for ${id}`)} >$lock; else grep . $lock || echo another operator; fi`,
+          )
+          .catch((error: unknown) => refusePlan(`Cannot lock ${id}: ${messageOf(error)}`))
+      const first = await holder(0)
+      if (first === '') continue
+      if (first.startsWith(operator))
+        refusePlan(`${first.split(' ').at(-1)} and ${id} are the same machine. Correct \`ssh\` in the file.`)
+      this.#options.say(`Waiting for the lock of ${first}.`)
+      // The session of a command that was cut off ends within that time.
+      const second = await holder(35)
+      if (second !== '') refusePlan(`Another command holds the lock: ${second}. Try again when it has ended.`)
+    }
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#links.values()].map((link) => link instanceof LoginError || link.session.close()))
+  }
+
+  async observe(): Promise<Sightings> {
+    const look = (id: string): Promise<Sighting> =>
+      this.#ask<ServiceReport>(id, { type: 'report', ...this.#options.inspection }).then(
+        (report) => ({ report }),
+        (error: unknown) => ({ error: messageOf(error), answers: !(error instanceof LoginError) || error.answers }),
+      )
+    return new Map(await Promise.all([...this.#links.keys()].map(async (id) => [id, await look(id)] as const)))
+  }
+
+  async tryOut(trial: SourceTrial): Promise<TrialOutcome> {
+    const { on, settings } = trial
+    try {
+      this.#link(on).heap = heapVariables(settings)
+      const { files = [], isDirectory = false } = this.#options.backup ?? {}
+      for (const path of files) await this.#upload(on, path, isDirectory ? `backup/${basename(path)}` : 'backup')
+      return await this.#ask(on, { type: 'trial', ...trial })
+    } catch (error) {
+      return refusePlan(`Cannot check the data of ${on}: ${messageOf(error)}`)
+    }
+  }
+
+  async carryOut({ on, action }: PlanStep): Promise<void> {
+    if (action.type === 'set-up' && action.setup.package.build !== this.#link(on).installedBuild)
+      await this.#upload(on, action.setup.package.path, action.setup.package.build)
+    // The agent waits only for seconds, so that the lock of a killed command is soon free.
+    for (let told = '', endMs = performance.now() + waitMs; ; ) {
+      const reason = await this.#ask<string | null>(on, action)
+      if (reason === null) return
+      if (performance.now() > endMs) throw new Error(reason)
+      if (reason.replace(/\d/g, '') !== told) this.#options.say(`   ${on} is not ready yet: ${reason}`)
+      told = reason.replace(/\d/g, '')
+    }
+  }
+
+  #link(id: string): Link {
+    const link = this.#links.get(id) ?? new Error(`${id} has no \`ssh\`.`)
+    if (link instanceof Error) throw link
+    return link
+  }
+
+  async #upload(id: string, path: string, name: string): Promise<void> {
+    const { session, uploaded } = this.#link(id)
+    if (!uploaded.has(name)) await session.upload(path, name)
+    uploaded.add(name)
+  }
+
+  async #ask<Answer>(id: string, request: AgentRequest): Promise<Answer> {
+    const link = this.#link(id)
+    link.program ??= await this.#findAgent(id)
+    const heap = request.type === 'trial' || request.type === 'begin' ? link.heap : ''
+    const agent = `${link.program} --agent ${shellWord(this.#options.outline.name)} request ${reportVersion} "$uploads"`
+    const output = await link.session.run(`printf %s ${shellWord(JSON.stringify(request))} | ${heap} ${agent}`)
+    // Node.js may have printed a warning first.
+    return JSON.parse(output.slice(output.lastIndexOf('\n') + 1))
+  }
+
+  /** Another release is only unpacked. If it were installed, a reboot would start it before the operator has agreed. */
+  async #findAgent(id: string): Promise<string> {
+    const { outline, packages } = this.#options
+    const link = this.#link(id)
+    const needs = 'The command needs Debian or Ubuntu with systemd.'
+    const facts = await link.session.run(
+      `[ -d /run/systemd/system ] && dpkg --print-architecture || { echo ${needs}; exit 1; }; echo; ${installedDebScript}`,
+    )
+    const [architecture, control = '', checksums = ''] = facts.split('\n\n')
+    const installed = debFacts(control, checksums)
+    link.installedBuild = installed.build
+    const own = packages?.get(id)
+    if (installed.hasAgent && (own ?? installed).build === installed.build) return `${debHome}/bin/raft-sidecar`
+    const deb = own?.hasAgent ? own : await outline.readPackage()
+    const unfit = [own ?? deb, deb].find((each) => each.architecture !== architecture)
+    if (unfit)
+      throw new Error(
+        `Its processor is ${architecture}, but ${basename(unfit.path)} is for ${unfit.architecture}. Name a \`package\` for ${architecture}.`,
+      )
+    await this.#upload(id, deb.path, deb.build)
+    await link.session.run(`dpkg-deb --extract "$uploads/${deb.build}" "$uploads/root"`)
+    return `"$uploads/root${debHome}/bin/raft-sidecar"`
+  }
+}
+
+function heapVariables({ MAX_STORE_BYTES: limit = '', NODE_OPTIONS: options = '' }: SettingValues): string {
+  const heap = options.match(/--max[-_]old[-_]space[-_]size=\d+/g)?.at(-1) ?? ''
+  return `MAX_STORE_BYTES=${shellWord(limit)} NODE_OPTIONS=${heap}`
+}

@@ -1,0 +1,139 @@
+// One connection to a machine, through the system's `ssh`. It carries a root shell, which holds the lock and runs every
+// step. Scripts and files travel on standard input, so no secret appears in the arguments of a process.
+
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import { createReadStream } from 'node:fs'
+import { createInterface } from 'node:readline'
+import { hasCode } from '../../server/base/errors.ts'
+
+/**
+ * The shell reads a line `VERB SIZE [NAME]`, and then SIZE bytes. A script that has arrived whole runs to its end, even
+ * if the connection breaks. The shell ends after 30 silent seconds, which frees the lock and deletes the uploads.
+ */
+const remoteShell = `export PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C; unset NODE_OPTIONS; umask 077; cd /
+uploads=/var/cache/raft-sidecar-cluster.$$; lock=/run/raft-sidecar-cluster.lock; exec 9>>$lock
+for old in \${uploads%.*}.*; do [ $old != $uploads ] && [ -e /proc/\${old##*.} ] || rm -rf $old; done
+trap 'rm -rf $uploads' EXIT
+take() { timeout 30 dd bs="$size" count=1 iflag=fullblock status=none; }
+printf '\\n@raft-sidecar 0\\n'
+while read -r -t 30 verb size name; do
+  case $verb in
+    put) take >>"$uploads/$name" || exit ;;
+    run) script=$(take); [ \${#script} = "$size" ] || exit
+      out=$(set -e; exec </dev/null 2>&1; eval "$script")
+      printf '\\n@raft-sidecar %s %s\\n' $? "$(printf %s "$out" | base64 -w0)" ;;
+  esac
+done`
+
+const chunkBytes = 256 * 1024
+const signOfLifeMs = 5000
+const loginMs = 60_000
+
+export function shellWord(text: string): string {
+  return `'${text.replaceAll("'", `'\\''`)}'`
+}
+
+export class LoginError extends Error {
+  /** Whether `ssh` could go on if it may ask for a passphrase, or about a new host key. */
+  readonly needsPerson: boolean
+  /** Whether the machine is certainly switched on. */
+  readonly answers: boolean
+
+  /** `ssh` has the exit code 255 for all its own errors, so only its text tells them apart. */
+  constructor(output: string, exitCode: number | null) {
+    const needsPerson = /Host key verification failed|Permission denied|authentication failures/.test(output)
+    const advice = needsPerson
+      ? ' Check that a plain `ssh` to that machine works.'
+      : /sudo/.test(output)
+        ? ' The user must be root, or may run sudo without a password.'
+        : ''
+    super(`${output.replace(/\.?$/, '.')}${advice}`)
+    this.needsPerson = needsPerson
+    this.answers = needsPerson || (exitCode !== 255 && exitCode !== null)
+  }
+}
+
+export class SshSession {
+  readonly #ssh: ChildProcessWithoutNullStreams
+  readonly #lines: AsyncIterator<string>
+  readonly #exitCode: Promise<number | null>
+  #errors = ''
+  #timer: NodeJS.Timeout | undefined
+
+  private constructor(target: string, mayAsk: boolean) {
+    const options = ['ConnectTimeout=10', 'ServerAliveInterval=5', 'ServerAliveCountMax=6', 'RemoteCommand=none']
+    if (!mayAsk) options.push('BatchMode=yes')
+    this.#ssh = spawn('ssh', ['-T', ...options.flatMap((option) => ['-o', option]), '--', target, 'sh'])
+    this.#ssh.stderr.on('data', (text) => {
+      this.#errors = (this.#errors + text).slice(-4000)
+    })
+    this.#ssh.on('error', (error) => {
+      this.#errors = hasCode(error, 'ENOENT') ? 'This computer has no `ssh`. Install OpenSSH' : error.message
+    })
+    // The missing answer reports a broken connection.
+    this.#ssh.stdin.on('error', () => {})
+    this.#exitCode = new Promise((resolve) => this.#ssh.on('close', resolve))
+    this.#lines = createInterface({ input: this.#ssh.stdout })[Symbol.asyncIterator]()
+  }
+
+  /** Rejects with LoginError. With `mayAsk`, `ssh` may use the terminal. */
+  static async open(target: string, mayAsk: boolean): Promise<SshSession> {
+    const session = new SshSession(target, mayAsk)
+    const { stdin } = session.#ssh
+    stdin.write(`exec $([ "$(id -u)" = 0 ] || echo sudo -n) bash -c ${shellWord(remoteShell)}\n`)
+    const timeout = setTimeout(() => {
+      if (mayAsk) return
+      session.#errors = 'The login has not ended within a minute'
+      session.#ssh.kill('SIGKILL')
+    }, loginMs)
+    await session.#answer().finally(() => clearTimeout(timeout))
+    // The banner must not pass for the cause of a later failure.
+    session.#errors = ''
+    session.#timer = setInterval(() => stdin.write('\n'), signOfLifeMs)
+    return session
+  }
+
+  /** Resolves with the output, or rejects with it. The script can use `$uploads`, and `$lock` as descriptor 9. */
+  async run(script: string): Promise<string> {
+    this.#ssh.stdin.write(`run ${Buffer.byteLength(script.trim())}\n${script.trim()}`)
+    return await this.#answer()
+  }
+
+  /** Copies a file to `$uploads/NAME`. */
+  async upload(path: string, name: string): Promise<void> {
+    await this.run(`install -D -m 600 /dev/null "$uploads"/${shellWord(name)}; chmod 700 "$uploads"`)
+    for await (const chunk of createReadStream(path, { highWaterMark: chunkBytes })) {
+      const message = Buffer.concat([Buffer.from(`put ${chunk.length} ${name}\n`), chunk])
+      if (await new Promise((resolve) => this.#ssh.stdin.write(message, resolve))) break
+    }
+    await this.run('true')
+  }
+
+  /** Resolves when the lock is free, unless the machine no longer answers. */
+  async close(): Promise<void> {
+    clearInterval(this.#timer)
+    this.#ssh.stdin.end()
+    const timeout = setTimeout(() => this.#ssh.kill('SIGKILL'), signOfLifeMs)
+    // A shared connection (ControlPersist) may keep the pipes open after `ssh` has ended.
+    if (this.#ssh.exitCode === null && this.#ssh.signalCode === null)
+      await new Promise((resolve) => this.#ssh.once('exit', resolve))
+    clearTimeout(timeout)
+    for (const stream of [this.#ssh.stdout, this.#ssh.stderr]) stream.destroy()
+  }
+
+  async #answer(): Promise<string> {
+    let noise = ''
+    for (let line = await this.#lines.next(); !line.done; line = await this.#lines.next()) {
+      const [, exitCode, encoded = ''] = /^@raft-sidecar (\d+) ?(\S*)$/.exec(line.value) ?? []
+      const output = Buffer.from(encoded, 'base64').toString()
+      if (exitCode === '0') return output
+      if (exitCode !== undefined) throw new Error(output || `A command has ended with exit code ${exitCode}.`)
+      noise = line.value || noise
+    }
+    const exitCode = await this.#exitCode
+    const errors = this.#errors.trim().split(/[\r\n]+/)
+    // Behind a jump host, the last lines only say that the connection was closed.
+    const cause = errors.findLast((line) => !/^(kex_exchange|stdio forwarding|Connection closed by UNKNOWN)/.test(line))
+    throw new LoginError(cause || noise || 'The connection has ended', exitCode)
+  }
+}

@@ -1,0 +1,87 @@
+// `cluster status`: what each machine holds, also while machines are down or hold no cluster.
+
+import { cliExitCodes } from '../exit-codes.ts'
+import type { Printed } from '../sidecar-call.ts'
+import { columns } from '../terminal.ts'
+import type { Sightings } from './observe/report.ts'
+import { dataCopies, dataHolders, guideAmong, recoveryChoices, type SeenMachine } from './plan/survey.ts'
+import type { ClusterOutline } from './read-file.ts'
+
+/** The machines that have reported, without the removed ones. */
+export function reportingMachines({ machines }: ClusterOutline, seen: Sightings): readonly SeenMachine[] {
+  return machines.flatMap(({ id, isRemoved }) => {
+    const sighting = seen.get(id)
+    return !isRemoved && sighting && 'report' in sighting ? [{ ...sighting.report, id }] : []
+  })
+}
+
+export function clusterStatus(outline: ClusterOutline, seen: Sightings): Printed {
+  const reporting = reportingMachines(outline, seen)
+  const guide = guideAmong(reporting)
+  const acceptsWrites = reporting.some(({ node }) => node?.acceptsWrites)
+  const machines = outline.machines.map(({ id, isRemoved }) => {
+    const sighting = seen.get(id)
+    const report = sighting && 'report' in sighting ? sighting.report : null
+    const state = report === null ? 'unreachable' : report.setUp === 'none' ? 'not set up' : report.state
+    return {
+      id,
+      reachable: report !== null,
+      removed: isRemoved,
+      release: report?.installed?.release ?? null,
+      state: isRemoved && report === null ? 'removed' : state,
+      role: report?.node?.role ?? null,
+      cluster: report?.data?.cluster ?? null,
+      last: report?.data?.last ?? null,
+      files: report?.missingDisk ? 'no disk' : (report?.files ?? null),
+      held: report?.hold ?? null,
+      needsRestart: report?.needsRestart ?? false,
+      diagnosis: sighting && 'error' in sighting ? sighting.error : (report?.diagnosis ?? null),
+      old: report?.old.map(({ name, cluster, last, timestamp }) => ({ name, cluster, last, timestamp })) ?? [],
+    }
+  })
+  const rows = machines.map(({ id, removed, release, state, role, cluster, last, files, held }) => [
+    id,
+    release ?? '',
+    held === null ? (role ?? (removed && state === 'stopped' ? 'removed' : state)) : 'held',
+    cluster === null
+      ? (files?.replace('join-only', 'none') ?? '')
+      : `cluster ${cluster.slice(0, 8)}, entry ${last?.index}`,
+  ])
+  const clusters = new Set(dataHolders(reporting).map(({ data }) => data.cluster))
+  const current = clusters.size === 1 ? [...clusters] : []
+  const earlier = recoveryChoices(dataCopies(reporting).filter(({ cluster }) => !current.includes(cluster)))
+  const unlisted =
+    guide?.data.members.filter(({ id }) => !machines.some((each) => each.id === id && !each.removed)) ?? []
+  const verdict = acceptsWrites ? 'accepts writes' : 'ACCEPTS NO WRITES on the machines that answer'
+  const paragraphs = [
+    `Cluster ${outline.name} ${verdict}.${clusters.size > 1 ? ' THE MACHINES HOLD DIFFERENT CLUSTERS.' : ''}`,
+    columns([['MACHINE', 'RELEASE', 'NODE', 'DATA'], ...rows]).join('\n'),
+    diagnoses(outline, seen),
+    unlisted.length > 0 && `Further members: ${unlisted.map(({ id }) => id).join(', ')}`,
+    earlier && `To continue with other data, and give up the writes that it lacks:${earlier}`,
+  ]
+  const exitCode = acceptsWrites ? cliExitCodes.ok : cliExitCodes.refused
+  return {
+    json: { name: outline.name, acceptsWrites, machines },
+    text: paragraphs.filter(Boolean).join('\n\n'),
+    exitCode,
+  }
+}
+
+/** What each machine says about its health. Machines that say the same share a line. */
+export function diagnoses({ machines }: ClusterOutline, seen: Sightings): string {
+  const byText = new Map<string, readonly string[]>()
+  for (const { id } of machines.filter(({ isRemoved }) => !isRemoved)) {
+    const sighting = seen.get(id)
+    if (sighting === undefined) continue
+    const text = 'error' in sighting ? sighting.error : diagnosisOf({ ...sighting.report, id })
+    byText.set(text, [...(byText.get(text) ?? []), id])
+  }
+  return [...byText].map(([text, ids]) => `${ids.join(', ')}: ${text}`).join('\n')
+}
+
+function diagnosisOf({ missingDisk, hold, diagnosis, needsRestart }: SeenMachine): string {
+  if (missingDisk !== null) return `No disk is mounted at ${missingDisk}.`
+  if (hold !== null) return `Held by \`${hold}\`, which has not finished.`
+  return needsRestart ? `${diagnosis} A change waits for a restart: run \`raft-sidecar cluster apply\`.` : diagnosis
+}

@@ -1,0 +1,108 @@
+// Gives a machine its package, settings and secrets, with the installer of that package.
+
+import { mkdtempSync, rmSync } from 'node:fs'
+import { isDeepStrictEqual } from 'node:util'
+import { markJoinOnly } from '../../../server/recovery/replace-files.ts'
+import { giveToOwner, nodeDisk } from '../../../server/storage/disk/node-disk.ts'
+import { checkServiceSettings } from '../check-settings.ts'
+import { inspectFiles } from '../observe/data.ts'
+import { installedDeb } from '../observe/inspect.ts'
+import type { MachineSecrets } from '../observe/report.ts'
+import type { MachineSetup, SetUpAction } from '../plan/plan.ts'
+import {
+  afterBackupFile,
+  createDataDirectory,
+  debHome,
+  runTool,
+  type ServiceLayout,
+  savedSettings,
+  saveText,
+} from '../service.ts'
+import { startNode, stopUnit, untilSafeToStop } from './unit.ts'
+
+export async function setUpMachine(service: ServiceLayout, action: SetUpAction, uploads: string): Promise<void> {
+  const { setup, node } = action
+  const { package: deb, secrets } = setup
+  await checkServiceSettings(setup.settings, { hasTokens: secrets.tokens.length > 0 || secrets.singleToken !== null })
+  await checkRuntimeOptions(setup.settings.NODE_OPTIONS)
+  if (node === 'restart') await untilSafeToStop(service)
+  saveText(service.managed, 'unfinished')
+  if ((await installedDeb())?.build !== deb.build) await installDeb(`${uploads}/${deb.build}`)
+  // The mark comes before the settings, with which a reboot would start the node.
+  if (action.isJoinOnly) {
+    const directory = createDataDirectory(service, setup.settings)
+    if ((await inspectFiles(directory)).files === 'none') await markJoinOnly(nodeDisk, directory)
+    await giveToOwner(directory)
+  }
+  if (node !== 'keep') saveText(service.awaited, action.awaitsApplication ? 'application' : 'node')
+  saveSettings(service, setup)
+  saveText(afterBackupFile, setup.afterBackup, 0o700)
+  // An installer from before 0.10 would restart a running node itself, and then wait for the application.
+  if (!deb.hasAgent && node !== 'keep') await stopUnit(service.unit)
+  await runInstaller(service, setup)
+  // The installer does not sync its files, and they may hold the only copy of a new secret.
+  await runTool('sync', ['--file-system', service.env])
+  if (node === 'restart' && deb.hasAgent) await untilSafeToStop(service)
+  if (node !== 'keep') await startNode(service, 'restart')
+  saveText(service.managed, deb.build)
+  if (action.marksRestart) saveText(service.restarted, new Date().toISOString())
+}
+
+/** Node.js refuses to start with an option that it does not know. */
+export async function checkRuntimeOptions(options: string | undefined): Promise<void> {
+  if (options) await runTool('env', [`NODE_OPTIONS=${options}`, process.execPath, '--version'])
+}
+
+/** After its first boot, a cloud image installs updates, and holds the lock of dpkg for minutes. */
+async function installDeb(path: string): Promise<void> {
+  await runTool('dpkg', ['--install', path]).catch(async () => {
+    await runTool('apt-get', ['--option=DPkg::Lock::Timeout=300', 'check']).catch(() => {})
+    await runTool('dpkg', ['--install', path])
+  })
+}
+
+function saveSettings(service: ServiceLayout, setup: MachineSetup): void {
+  // Every user can read this copy, so it must not include a private key.
+  const authorities = setup.secrets.files.NODE_EXTRA_CA_CERTS
+  if (authorities?.includes('PRIVATE KEY')) throw new Error('Remove the private key from NODE_EXTRA_CA_CERTS.')
+  if (authorities) saveText(service.files.NODE_EXTRA_CA_CERTS, authorities)
+  const settings = { ...setup.settings, ...(authorities && { NODE_EXTRA_CA_CERTS: service.files.NODE_EXTRA_CA_CERTS }) }
+  if (!isDeepStrictEqual(settings, savedSettings(service))) saveText(service.env, settingsText(settings))
+}
+
+export function settingsText(settings: MachineSetup['settings']): string {
+  const quoted = (value: string) => (/^[\w./:=,@+-]*$/.test(value) ? value : `"${value.replace(/["\\`$]/g, '\\$&')}"`)
+  const lines = Object.entries(settings).map(([name, value]) => `${name}=${quoted(value)}`)
+  return ['# `raft-sidecar cluster apply` overwrites this file. Change cluster.yaml instead.', ...lines].join('\n')
+}
+
+/** The texts of the installer's files. The application starts as soon as it has a token, so the tokens come last. */
+function secretTexts({ peer, app, tokens, singleToken, files }: MachineSecrets) {
+  const { NODE_EXTRA_CA_CERTS: _, ...others } = files
+  return Object.entries({
+    PEER_SECRET_FILE: peer.join('\n'),
+    ...others,
+    APP_SECRET_FILE: app.toReversed().join(' '),
+    API_TOKEN_FILE: singleToken,
+    API_TOKENS_FILE: tokens.map(({ name, role, token }) => `${name} ${role} ${token}`).join('\n'),
+  })
+}
+
+async function runInstaller(service: ServiceLayout, setup: MachineSetup): Promise<void> {
+  const { peer, files } = setup.secrets
+  const given = [service.name]
+  if (setup.package.hasAgent) given.push('--no-restart', `--backup-log=${setup.backupLog}`)
+  if (peer.length > 0 && files.TLS_CERT) given.push('--keep-secret')
+  if (!files.APP_HEADERS_FILE) saveText(service.files.APP_HEADERS_FILE, null)
+  const directory = mkdtempSync('/run/raft-sidecar-secrets-')
+  try {
+    for (const [name, text] of secretTexts(setup.secrets)) {
+      if (!text) continue
+      saveText(`${directory}/${name}`, text, 0o600)
+      given.push(`${name}=${directory}/${name}`)
+    }
+    await runTool(`${debHome}/scripts/install.sh`, given)
+  } finally {
+    rmSync(directory, { recursive: true })
+  }
+}
