@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, describe, type TestContext, test } from 'node:test'
+import { sidecarProgram } from '../../../../../scripts/build/compile.ts'
 import {
   buildPreviousRelease,
   type Release,
@@ -28,7 +29,9 @@ describe('after an upgrade from release 0.8', { skip: commit === '' && 'needs re
   after(() => rm(release.directory, { recursive: true }))
 
   async function startRelease(t: TestContext) {
-    const cluster = await ClusterProcesses.prepare({ size: 2, founders: 1, env: () => settings })
+    // The default program of the tests has no optimiser. Each digest of these rows would block it for seconds.
+    const options = { size: 2, founders: 1, env: () => settings, program: sidecarProgram }
+    const cluster = await ClusterProcesses.prepare(options)
     t.after(() => cluster.close())
     const node = cluster.start('n1', release.program)
     await until('cluster version 12', async () => (await cluster.status('n1'))?.clusterVersion === 12)
