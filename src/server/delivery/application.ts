@@ -35,6 +35,7 @@ export interface ApplicationOptions
 
 export interface Application {
   readonly delivery: HookReceiver
+  hasPositionHook(): boolean
   /** Tells the application which node leads. Returns immediately. */
   leadershipChanged(event: LeadershipEvent): void
   /** Waits briefly for the last leadership event, then closes all connections. Close `delivery` before. */
@@ -59,6 +60,7 @@ export function connectApplication(options: ApplicationOptions): Application {
   })
   return {
     delivery,
+    hasPositionHook: () => options.positionHook.load(),
     leadershipChanged: (event) => leadership.tell(event),
     async close() {
       // The leadership hook closes first, because it may still send its last event.

@@ -198,6 +198,7 @@ async function assemble(
     const diagnosisSettings = {
       appUrl,
       hasAppHeaders: Object.keys(config.appHeaders).length > 0,
+      hasHooks: () => storage.hasApplicationState || application?.hasPositionHook() === true,
       heapLimitBytes: heldBytes,
       tokenFile,
       credentials,

@@ -42,6 +42,8 @@ export interface DiagnosisSettings {
   /** URL at which this node reaches its application. Null without an application. */
   readonly appUrl: string | null
   readonly hasAppHeaders?: boolean
+  /** Whether the application is known to have hooks: it has reported a position, or a snapshot holds its state. */
+  readonly hasHooks?: () => boolean
   /** The size to which the heap of this process may grow. */
   readonly heapLimitBytes: number
   /** Says why API_TOKENS_FILE cannot be used now. Null without that setting. */
@@ -119,6 +121,7 @@ function collectProblems(
     commitIndex,
     url: settings.appUrl,
     hasHeaders: settings.hasAppHeaders,
+    hasHooks: settings.hasHooks?.(),
     waitingProposals: status.pendingProposals,
   }
   const problems = [

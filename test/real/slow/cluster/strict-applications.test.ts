@@ -108,7 +108,7 @@ test('an encoded snapshot is stored as it is, with a warning, and is not called 
   await shows(/Content-Encoding gzip/)
 
   Object.assign(app, { position: 0, state: '', unpacks: false })
-  await shows(/This state is encoded with gzip/)
+  assert.doesNotMatch(await shows(/This state is encoded with gzip/), /remove APP_URL/)
   app.unpacks = true
   await until('the restore', () => app.position === index)
   assert.equal(app.state, 'kept')
@@ -124,6 +124,20 @@ test('hooks that begin to refuse every request do not get a command skipped', as
   const { propose, shows } = await start(t, refusing, (url) => ({ APP_URL: `${url}/raft` }))
   await propose('innocent')
   assert.doesNotMatch(await shows(/asked for its position.*APP_HEADERS/), /skip|stops at/)
+})
+
+test('the status advises to remove APP_URL only until a hook has answered', async (t) => {
+  const { app, handle } = hooks()
+  app.refuses = true
+  const { propose, shows, cluster } = await start(t, handle, (url) => ({ APP_URL: `${url}/raft` }))
+  await shows(/remove APP_URL/)
+  app.refuses = false
+  const index = await propose('kept')
+  await until('the command', () => app.position === index)
+  await cluster.kill('n1', 'SIGTERM')
+  app.refuses = true
+  cluster.start('n1')
+  assert.doesNotMatch(await shows(/gets no commands/), /remove APP_URL/)
 })
 
 test('a listener is blamed on a command only after it has taken another one', async (t) => {

@@ -23,13 +23,14 @@ interface View {
   readonly url: string | null
   readonly waitingProposals: number
   readonly hasHeaders?: boolean | undefined
+  readonly hasHooks?: boolean | undefined
 }
 
 /** `whose` begins the sentences. */
 export function applicationProblems(
   whose: string,
   application: ApplicationStatus,
-  { commitIndex, url, waitingProposals, hasHeaders }: View,
+  { commitIndex, url, waitingProposals, hasHeaders, hasHooks }: View,
 ): readonly FoundProblem[] {
   const { appliedIndex, lagMs, unanswered, blocked, rejected, stopsAt, warning: lack } = application
   const headers = hasHeaders ? ', with `-H` for each header of APP_HEADERS' : ''
@@ -42,7 +43,7 @@ export function applicationProblems(
     problems.push(critical('command-rejected', what, next, ['application']))
   } else if (blocked !== null) {
     // An application that has never applied anything may have no hooks at all.
-    const next = check !== null && appliedIndex === 0 ? `${check} ${withoutHooks}` : check
+    const next = check !== null && appliedIndex === 0 && !hasHooks ? `${check} ${withoutHooks}` : check
     problems.push(
       critical('application-blocked', `${whose} gets no commands: ${sentence(blocked)}`, next, ['application']),
     )
