@@ -60,12 +60,12 @@ export interface LogFileContent {
   readonly termId: number
   /** At least two entries, without a gap. */
   readonly entries: readonly Entry[]
-  /** The records of those entries. */
-  readonly records: Uint8Array
 }
 
-export async function writeLogFile(disk: Disk, directory: string, content: LogFileContent): Promise<void> {
-  const [first, last] = [content.entries[0], content.entries.at(-1)] as [Entry, Entry]
+type NewLogFile = { readonly termId: number; readonly first: Entry; readonly last: Entry; readonly records: Uint8Array }
+
+export async function writeLogFile(disk: Disk, directory: string, content: NewLogFile): Promise<void> {
+  const { first, last } = content
   const header = Buffer.alloc(headerBytes)
   magic.copy(header)
   writeU32(header, 8, formatVersion)
@@ -89,7 +89,7 @@ export async function readLogHeader(disk: ReadOnlyDisk, file: LogFile): Promise<
 }
 
 /** Reads and checks the whole file. Rejects with LogFileError, or with the error of the disk. */
-export async function readLogFile(disk: ReadOnlyDisk, file: LogFile): Promise<Omit<LogFileContent, 'records'>> {
+export async function readLogFile(disk: ReadOnlyDisk, file: LogFile): Promise<LogFileContent> {
   const bytes = await withFile(disk.open(file.path, 'read'), async (opened) => {
     const size = await opened.size()
     if (size > maxFileBytes) throw new LogFileError(file, `no log file has ${size} bytes`)

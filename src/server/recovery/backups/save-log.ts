@@ -4,7 +4,7 @@
 import type { LogPage } from '../../node/contract.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { type Disk, temporaryEnding } from '../../storage/disk/disk.ts'
-import { decodeRecords } from '../../storage/log/record.ts'
+import { decodeRecordAt } from '../../storage/log/record.ts'
 import { holdsEndOf } from './chain.ts'
 import { endsWith, type ListedBackup, listBackups, spanAt, spansOf } from './listing.ts'
 import { type LogFile, LogFileError, logFileNamed, readLogFile, writeLogFile } from './log-file.ts'
@@ -44,7 +44,7 @@ export async function saveLog(saving: LogSaving): Promise<SavedLog> {
   const { through, isConfirmed } = await saving.read(0, true)
   async function read(from: number): Promise<Page> {
     const page = await saving.read(from, false)
-    return { ...page, entries: decodeRecords(page.records) }
+    return { ...page, ends: endsOf(page.records) }
   }
   for (const backup of goesBack ? confirmed.reverse() : confirmed.slice(-1)) {
     // After an undo, this saves reading all files of the abandoned cluster once for each of its backups.
@@ -56,7 +56,7 @@ export async function saveLog(saving: LogSaving): Promise<SavedLog> {
   return { entries: null, isConfirmed }
 }
 
-type Page = LogPage & { readonly entries: readonly Entry[] }
+type Page = LogPage & { readonly ends: readonly Entry[] }
 type Reader = Pick<LogSaving, 'disk'> & { readonly read: (from: number) => Promise<Page> }
 
 /**
@@ -79,12 +79,12 @@ async function findEnd({ disk, read }: Reader, backup: ListedBackup, files: read
     const content = await contentOf(file)
     if (content === null) continue
     const page = await read(file.last)
-    if (isSame(page.entries[0], content.entries.at(-1))) return page
+    if (isSame(page.ends[0], content.entries.at(-1))) return page
     // The node lacks this entry although it has applied it, so it lacks the earlier ones too.
-    if (page.entries.length === 0 && file.last <= page.through) return null
+    if (page.ends.length === 0 && file.last <= page.through) return null
   }
   const page = await read(backup.index)
-  return page.entries[0] && endsWith(backup, page.entries[0], page.termId) ? page : null
+  return page.ends[0] && endsWith(backup, page.ends[0], page.termId) ? page : null
 }
 
 /** Saves the log through the entry that was the node's last when it served `start`. Returns the number of entries. */
@@ -92,18 +92,29 @@ async function savePages(saving: Omit<LogSaving, 'read'> & Reader, backup: Liste
   const { through } = start
   let count = 0
   for (let page = start; ; ) {
-    const last = page.entries.at(-1) as Entry
-    if (page.entries.length > 1) {
+    const [first, last = first] = page.ends as [Entry, Entry?]
+    if (page.ends.length > 1) {
       await saving.makeRoom(page.records.length, backup)
-      await writeLogFile(saving.disk, saving.directory, page)
-      count += page.entries.length - 1
+      await writeLogFile(saving.disk, saving.directory, { ...page, first, last })
+      count += last.index - first.index
     }
     if (last.index >= through) return count
-    const isStuck = page.entries.length === 1
+    const isStuck = page.ends.length === 1
     page = await saving.read(last.index)
-    if (isStuck || !isSame(page.entries[0], last))
+    if (isStuck || !isSame(page.ends[0], last))
       throw new Error(`The node no longer has the entries after ${last.index}`)
   }
+}
+
+/** Checks all records, and returns the first and the last entry. Keeping the others would make the heap grow. */
+function endsOf(records: Uint8Array): readonly Entry[] {
+  const ends: Entry[] = []
+  for (let offset = 0; offset < records.length; ) {
+    const entry = decodeRecordAt(records, offset)
+    ends[offset === 0 ? 0 : 1] = entry
+    offset += entry.record.length
+  }
+  return ends
 }
 
 function isSame(entry: Entry | undefined, other: Entry | undefined): boolean {
