@@ -11,6 +11,7 @@ import {
   type PlanStep,
   partialPlan,
   refusePlan,
+  releaseStep,
   stepOn,
   waitStep,
 } from './plan.ts'
@@ -43,7 +44,7 @@ export interface ApplyWishes extends SecretWishes {
 export function planApply(file: ClusterFile, seen: Sightings, wishes: ApplyWishes): CommandPlan {
   const survey = surveyMachines(file, seen, null)
   const { wanted } = survey
-  const held = wanted.find(({ hold }) => hold !== null)
+  const held = wanted.find(({ hold }) => hold !== null && hold !== 'raft-sidecar cluster apply')
   if (held)
     refusePlan(
       `${held.id} is held by \`${held.hold}\`, which is unfinished. Repeat that command. To give it up, run \`raft-sidecar-install ${file.name} --release\` on each machine.`,
@@ -51,6 +52,9 @@ export function planApply(file: ClusterFile, seen: Sightings, wishes: ApplyWishe
   const rollBacks = planRollBacks(survey)
   if (rollBacks) return rollBacks
   refuseHarmfulChanges(file, wanted)
+  // A step that was killed while it moved files has left its own hold.
+  const releases = wanted.filter(({ hold }) => hold !== null).map(releaseStep)
+  if (releases.length > 0) return partialPlan([releases])
   if (wanted.every(isEmpty)) return planFounding(file, survey, wishes)
 
   const all = dataHolders(wanted)
@@ -198,6 +202,12 @@ function planChanges(working: Working, restartsAll: boolean): CommandPlan {
   if (secrets.isFirstRound && locked.length > 0)
     refusePlan(
       `Cannot change the credentials of the nodes: ${listNames(locked)} would be locked out. Stop or list those members.`,
+    )
+
+  const strangers = joining.filter(({ setup }) => !setup.secrets.files.TLS_CERT).map(({ machine }) => machine)
+  if (secrets.isFirstRound && strangers.length > 0 && members.some((each) => each.secrets.files.TLS_CERT))
+    refusePlan(
+      `Cannot add ${listNames(strangers)} without a certificate. Keep the TLS settings in the file until that is done.`,
     )
 
   const isUpgrade = members.some(({ installed, listed }) => installed?.build !== listed.package.build)

@@ -10,12 +10,13 @@ import {
   PlanRefusal,
   partialPlan,
   refusePlan,
+  releaseStep,
   type SourceTrial,
   type SourceTrials,
   stepOn,
   waitStep,
 } from './plan.ts'
-import { planHandOver, planSecrets, type SecretWishes } from './secrets.ts'
+import { planHandOver, planSecrets, type SecretWishes, type SharedSecretPlan } from './secrets.ts'
 import { backupSteps, changeFor, type MachineChange, refuseHarmfulChanges, setUpStep } from './setup.ts'
 import { chooseDataSource, describeLosses, identifyChoice, type WayBack } from './source.ts'
 import {
@@ -54,7 +55,7 @@ export function planGoingBack(file: ClusterFile, seen: Sightings, wishes: GoingB
   const secrets = planSecrets(file, members.length > 0 ? members : wanted, wishes)
   const changes = wanted.map((machine) => changeFor(file, machine, secrets))
   const choice = identifyChoice(way, wanted)
-  if (isDone(way, choice, holders)) return planFinishing(way, changes)
+  if (isDone(way, choice, holders)) return planFinishing(way, changes, secrets)
 
   refuseOutsiders(survey, gone)
   const behind = wanted.filter(({ listed }) => listed.package.clusterVersion !== file.package.clusterVersion)
@@ -96,10 +97,6 @@ export function planGoingBack(file: ClusterFile, seen: Sightings, wishes: GoingB
   return holds.length > 0 ? { stages, notes, certainStages: 1 } : { stages, notes }
 }
 
-function releaseStep(machine: { readonly id: string }) {
-  return stepOn(machine, 'start the node', { type: 'release' })
-}
-
 function setUpStopped(changes: readonly MachineChange[]) {
   return changes
     .filter(({ restartFor, others }) => restartFor.length + others.length > 0)
@@ -119,18 +116,25 @@ function isDone(way: WayBack, choice: string, holders: readonly DataHolder[]): b
   )
 }
 
-function planFinishing(way: WayBack, changes: readonly MachineChange[]): CommandPlan {
-  const machines = changes
-    .map(({ machine }) => machine)
-    .filter(({ setUp, state }) => setUp !== 'none' && state !== 'removed')
+function planFinishing(way: WayBack, changes: readonly MachineChange[], secrets: SharedSecretPlan): CommandPlan {
+  const all = changes.map(({ machine }) => machine)
+  const [newest] = dataHolders(all)
+  // Adding a new machine, or one that was removed, is left to `apply`.
+  const machines = all.filter(({ id, data, state, isEnabled }) =>
+    data ? newest && listsMember(newest, id) && state !== 'removed' : isEnabled,
+  )
   const stopped = machines.filter(({ hold, state }) => hold !== null || state !== 'running')
+  const handOver = planHandOver(stopped, secrets)
+  if (handOver.length > 0) return partialPlan([handOver], secrets.notes)
+  // The file may have corrected a setting with which a node did not start.
+  const setUps = setUpStopped(changes.filter(({ machine }) => stopped.includes(machine)))
   const late = machines.filter((machine) => stopped.includes(machine) || machine.firstTry || !machine.node?.hasLeader)
   const note =
     way.kind === 'recover' && way.from === null
       ? 'The cluster has a majority, so it needs no further recovery.'
-      : 'The cluster has already gone back to that data. It keeps every write since then.'
+      : 'The cluster has already gone back to that data. It keeps every write since then. To go back again, name another point.'
   const backups = backupSteps(changes.filter(({ machine }) => machine.backups !== 'current'))
-  return { stages: [stopped.map(releaseStep), late.map(waitStep), backups], notes: [note] }
+  return { stages: [setUps, stopped.map(releaseStep), late.map(waitStep), backups], notes: [note] }
 }
 
 function refuseAnswering(seen: Sightings, { wanted }: MachineSurvey, gone: readonly string[]): void {
@@ -145,7 +149,7 @@ function refuseAnswering(seen: Sightings, { wanted }: MachineSurvey, gone: reado
 
 /** A member that the command does not empty could continue the old cluster. */
 function refuseOutsiders({ wanted, removed }: MachineSurvey, gone: readonly string[]): void {
-  const holders = dataHolders(wanted)
+  const holders = dataHolders([...wanted, ...removed.filter(({ isEnabled }) => isEnabled)])
   const outside = holders
     .filter((holder) => holders.find(({ data }) => data.cluster === holder.data.cluster) === holder)
     .flatMap(({ data }) => data.members)

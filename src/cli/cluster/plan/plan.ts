@@ -109,6 +109,10 @@ export function waitStep(machine: { readonly id: string }): PlanStep {
   return stepOn(machine, 'wait until it is ready', { type: 'wait' })
 }
 
+export function releaseStep(machine: { readonly id: string }): PlanStep {
+  return stepOn(machine, 'start the node', { type: 'release' })
+}
+
 /** A plan after which the command must observe again, before it knows the rest. */
 export function partialPlan(stages: CommandPlan['stages'], notes: readonly string[] = []): CommandPlan {
   return { stages, notes, certainStages: stages.length }

@@ -33,7 +33,7 @@ export function planSecrets(
   const all = members.map(({ secrets }) => secrets)
   const notes: string[] = []
   const changed = (name: string, secrets: readonly string[]) => {
-    if (retire === name) return secrets.slice(-1)
+    if (retire === name && name !== 'secret') return secrets.slice(-1)
     if (rotate !== name) return secrets
     if (name !== 'secret' && secrets.length > 0)
       notes.push(
@@ -43,7 +43,13 @@ export function planSecrets(
   }
   const existing = (name: string, read: (secrets: SecretWishes['supplied']) => readonly string[]) => {
     const found = agreed(name, members, read)
-    if (found.length > 0 && read(supplied).some((each) => !found.includes(each)))
+    const lacking = members.filter(({ secrets }) => found.length > 1 && read(secrets).at(-1) !== found.at(-1))
+    if (lacking.length > 0 && [retire, `token ${retire}`].includes(name))
+      refusePlan(
+        `The new ${name} has not reached ${listNames(lacking)}. Run a plain \`raft-sidecar cluster apply\` first.`,
+      )
+    const given = read(supplied).at(-1)
+    if (given && found.length > 0 && !found.includes(given))
       refusePlan(`The machines already have another ${name} than --secrets. Leave that file out.`)
     return found.length > 0 ? found : read(supplied)
   }
@@ -133,7 +139,8 @@ export function secretsFor({ id, listed, secrets: own }: WantedMachine, shared: 
  * while an application still runs with a secret that would stop working.
  */
 export function planHandOver(machines: readonly WantedMachine[], shared: SharedSecretPlan): readonly PlanStep[] {
-  const token = tokensNamed(shared, 'application').at(-1)
+  // A repeated --rotate may draw another new token, so only the oldest is sure to last.
+  const [token] = tokensNamed(shared, 'application')
   const steps: PlanStep[] = []
   const restarts: string[] = []
   for (const machine of machines.filter(({ setUp }) => setUp !== 'none')) {
@@ -143,15 +150,17 @@ export function planHandOver(machines: readonly WantedMachine[], shared: SharedS
     const needsToken = token !== undefined && losesToken
     if (needsToken && (handedToken === null || !accepted.includes(handedToken)))
       steps.push(stepOn(machine, 'give the application its token', { type: 'hand-over', token }))
+    // On a machine that has missed a whole rotation, a restart would load the retired APP_SECRET again.
+    const verb = own.app.length > 0 && !own.app.some((each) => shared.app.includes(each)) ? 'stop' : 'restart'
     for (const { unit, secrets } of machine.applications) {
       const hasOneOf = (list: readonly (string | null)[]) => secrets.some((secret) => list.includes(secret))
       if ((needsToken && !hasOneOf(accepted)) || (hasOneOf(own.app) && !hasOneOf(shared.app)))
-        restarts.push(`\n  ssh ${machine.listed.ssh} sudo systemctl restart ${unit}`)
+        restarts.push(`\n  ssh ${machine.listed.ssh} sudo systemctl ${verb} ${unit}`)
     }
   }
   if (steps.length === 0 && restarts.length > 0)
     refusePlan(
-      `Your application still runs with an earlier token or secret, and would be locked out. Restart it on one machine after the other, and repeat this command:${restarts.join('')}`,
+      `Your application still runs with an earlier token or secret, and would be locked out. Run these one after the other, and repeat this command:${restarts.join('')}`,
     )
   return steps
 }

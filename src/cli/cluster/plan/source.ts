@@ -108,15 +108,18 @@ export function describeLosses(
   machines: readonly WantedMachine[],
 ): string[] {
   const kept = copy ?? outcome
-  const holders = dataHolders(machines)
-  const clusters = [copy?.cluster, ...holders.map(({ data }) => data.cluster)]
+  const copies = dataCopies(machines)
+  // An interrupted command may have set all files of the newest cluster aside.
+  const clusters = [copy, copies[0], ...machines.map(({ data }) => data)].map((each) => each?.cluster)
   const lines = [copy ? `Keeps ${describeData(copy)}.` : '', outcome.text]
-  for (const best of bestCopies(dataCopies(machines)).filter(({ cluster }) => clusters.includes(cluster))) {
+  for (const best of bestCopies(copies).filter(({ cluster }) => clusters.includes(cluster))) {
     const isRival = copy !== undefined && copy.cluster !== best.cluster
     const after = isRival ? best.after : Math.max(kept.last.index, best.after)
+    const earlier =
+      isRival || kept.last.index < after ? ' Earlier writes survive only if the chosen data has them.' : ''
     if (isRival || longestLogFirst(best, kept) < 0)
       lines.push(
-        `LOSES every write after entry ${after}: ${best.path} has ${describeData(best)} (entries after that point: ${Math.max(best.last.index - after, 0)}).`,
+        `LOSES every write after entry ${after}: ${best.path} has ${describeData(best)} (entries after that point: ${Math.max(best.last.index - after, 0)}).${earlier}`,
       )
     const [first] = machines
       .flatMap(({ firstTry }) => (firstTry?.cluster === best.cluster ? [firstTry] : []))
@@ -126,7 +129,7 @@ export function describeLosses(
         `The old cluster has run on since your first try, and may have taken writes (new entries: ${best.last.index - first.last.index}).`,
       )
   }
-  const present = dataCopies(machines).filter(({ cluster }) => cluster === copy?.cluster)
+  const present = copies.filter(({ cluster }) => cluster === copy?.cluster)
   const absent =
     copy?.members.filter(
       ({ id }) => !present.some(({ on, old }) => on === id && (old === null || copy.old !== null)),
