@@ -1,0 +1,77 @@
+// What `cluster apply` does to members and settings, and in which order.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { failingAt, founded, refuses, succeeds } from './model/founded.ts'
+import { fatalZone } from './model/machine.ts'
+
+test('apply starts, adds, removes and restarts, with the leader last, and then has nothing to do', async () => {
+  const site = await founded(5)
+  site.machine('n2').stop()
+  site.draft.entry('n3').isRemoved = true
+  site.add()
+  assert.equal(
+    (await succeeds(site)).changes,
+    'n2 start, n6 start, n1 remove, n3 turn-off, n4 restart, n5 restart, n1 restart',
+  )
+  assert.deepEqual((await succeeds(site)).steps, [])
+})
+
+test('a fatal setting stops only one node, however often apply is repeated', async () => {
+  const site = await founded(5)
+  site.draft.settings.ZONE = fatalZone
+  assert.deepEqual((await site.run()).steps, ['n2 restart'])
+  assert.deepEqual((await site.run()).steps, ['n2 start'])
+  delete site.draft.settings.ZONE
+  assert.match((await succeeds(site)).output, /ZONE: fatal -> \(default\)/)
+})
+
+test('an upgrade takes a backup, continues where it has stopped, and spares a machine with its own package', async () => {
+  const site = await founded()
+  site.draft.entry('n1').release = site.draft.release++
+  assert.equal((await site.run({}, failingAt('n3 restart'))).steps[0], 'n1 back-up')
+  assert.equal((await succeeds(site)).changes, 'n3 restart')
+})
+
+test('a repeated --restart skips the nodes that it has restarted', async () => {
+  const site = await founded()
+  await site.run({ restart: true }, failingAt('n3 restart'))
+  assert.match((await succeeds(site, { restart: true })).changes, /^n3 restart, n1 restart, n1 end/)
+})
+
+test('a restart waits for the application only if it answered before', async () => {
+  const site = await founded()
+  site.machine('n2').application = null
+  await site.run({ restart: true }, failingAt('n3 wait'))
+  assert.equal(site.machine('n3').awaited, 'application')
+})
+
+test('an empty machine replaces a member, gets its secrets, and takes a backup once its hooks answer', async () => {
+  const site = await founded()
+  const { secrets } = site.machine('n1')
+  site.replace('n1')
+  assert.match((await succeeds(site)).output, /REPLACES the lost n1/)
+  assert.deepEqual(site.machine('n1').secrets, secrets)
+  site.machine('n1').restartApplication()
+  assert.deepEqual((await succeeds(site)).steps, ['n1 back-up'])
+})
+
+test('a removed node keeps its data until it returns, and a kill leaves no hold that blocks apply', async () => {
+  const site = await founded()
+  site.draft.entry('n3').isRemoved = true
+  await succeeds(site)
+  assert(site.machine('n3').data)
+  site.draft.entry('n3').isRemoved = false
+  await site.run({}, { kills: () => true })
+  assert.match((await succeeds(site)).changes, /^n3 roll-back, n3 release, n3 set-aside, n3 start/)
+})
+
+test('a cluster that was set up by hand loses no setting, and gets no secret unasked', async () => {
+  const site = await founded()
+  site.disown()
+  site.draft.settings = {}
+  await refuses(site, /settings:\n {2}APP_URL: "http:\/\/app"/)
+  site.draft.settings.APP_URL = 'http://app'
+  assert.equal((await succeeds(site)).changes, 'n1 keep, n2 keep, n3 keep')
+  assert.deepEqual([site.machine('n1').secrets.tokens, site.machine('n1').secrets.app], [[], []])
+})

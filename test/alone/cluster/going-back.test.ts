@@ -1,0 +1,81 @@
+// The order of `cluster restore` and `cluster recover`, their repeats, and the losses that they announce.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { failingAt, founded, refuses, succeeds } from './model/founded.ts'
+import { fatalZone } from './model/machine.ts'
+
+const restore = { verb: 'restore' } as const
+const recover = { verb: 'recover' } as const
+
+test('a restore holds all nodes and empties the others first, and its repeat keeps later writes', async () => {
+  const site = await founded()
+  assert.match(
+    (await succeeds(site, restore)).changes,
+    /^n1 hold, n2 hold, n3 hold, n2 set-aside, n3 set-aside, n1 begin/,
+  )
+  site.world.write()
+  assert.deepEqual((await succeeds(site, restore)).steps, [])
+})
+
+test('a repeated restore says that the old cluster has run on', async () => {
+  const site = await founded()
+  await site.run(restore, failingAt('set-aside'))
+  await refuses(site, /is held by/)
+  for (const machine of site.world.machines) machine.reboot()
+  site.world.write()
+  assert.match((await succeeds(site, restore)).output, /has run on since your first try/)
+})
+
+test('a restore announces the loss of writes that only old directories hold', async () => {
+  const site = await founded()
+  await site.run(restore, failingAt('begin'))
+  site.machine('n1').loseDisk()
+  assert.match((await succeeds(site, restore)).output, /LOSES/)
+})
+
+test('a repeated restore takes over the correction of a setting with which the nodes did not start', async () => {
+  const site = await founded()
+  site.draft.settings.ZONE = fatalZone
+  assert.equal((await site.run(restore)).end, 'failed')
+  site.draft.settings.ZONE = 'a'
+  await succeeds(site, restore)
+})
+
+test('an undo brings the writes back, and warns of those that the present cluster has inherited', async () => {
+  const site = await founded()
+  const { acknowledged } = site.world
+  await succeeds(site, restore)
+  site.world.write()
+  await succeeds(site, { ...recover, from: 'n1' })
+  assert.match(
+    (await succeeds(site, { ...recover, from: `n2/${site.machine('n2').old[0]?.name}` })).output,
+    /Earlier writes/,
+  )
+  assert.deepEqual(site.world.acknowledged, acknowledged)
+})
+
+test('a recovery continues the longest log, and a gone machine may return with its old data', async () => {
+  const site = await founded(5)
+  const gone = ['n1', 'n4', 'n5']
+  site.world.laggard = site.machine('n2')
+  site.world.write()
+  for (const id of gone) site.giveUp(id)
+  assert.match(
+    (await succeeds(site, { ...recover, gone })).output,
+    /n3: RECOVER.*reached only n1 or n4 or n5.*SWITCH OFF/s,
+  )
+  site.replace('n4')
+  site.replace('n5')
+  site.machine('n1').reboot()
+  assert.match((await succeeds(site)).changes, /^n1 set-aside/)
+})
+
+test('a needless recovery does not wait for a node that was removed', async () => {
+  const site = await founded()
+  site.draft.entry('n3').isRemoved = true
+  await succeeds(site)
+  site.machine('n3').reboot()
+  site.draft.entry('n3').isRemoved = false
+  assert.deepEqual((await succeeds(site, recover)).steps, [])
+})

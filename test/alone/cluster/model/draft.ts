@@ -1,0 +1,45 @@
+// The cluster's file in a form that is easy to edit, and what read-file.ts would make of it.
+
+import type { Deb } from '../../../../src/cli/cluster/deb.ts'
+import { type ClusterFile, certificateSettings } from '../../../../src/cli/cluster/file.ts'
+
+export class Draft {
+  /** The minor release. Every even one has a new cluster version. */
+  release = 10
+  settings: Record<string, string> = { APP_URL: 'http://app' }
+  tokens: ClusterFile['tokens'] = null
+  afterBackup: string | null = null
+  backupLog: ClusterFile['backupLog'] = null
+  /** The serial number of the certificates. With 0, the nodes use a secret. */
+  certificates = 0
+  machines: { readonly id: string; ssh: string; isRemoved?: boolean; release?: number }[] = []
+
+  get wanted() {
+    return this.machines.filter(({ isRemoved }) => !isRemoved)
+  }
+
+  entry(id: string) {
+    return this.machines.find((each) => each.id === id) as Draft['machines'][number]
+  }
+
+  read(): ClusterFile {
+    const { tokens, afterBackup, backupLog, certificates, wanted } = this
+    const members = wanted.map(({ id, ssh }) => `${id}=${ssh}`).sort()
+    const names = certificates > 0 ? certificateSettings : []
+    const machines = wanted.map(({ id, ssh, release }) => ({
+      id,
+      ssh,
+      address: ssh,
+      package: debOf(release ?? this.release),
+      settings: { NODE_ID: id, CLUSTER: 'orders', MEMBERS: members.join(), ...this.settings },
+      files: Object.fromEntries(names.map((path) => [path, { path, content: `hush-${id}-${certificates}` }])),
+    }))
+    const removed = this.machines.filter(({ isRemoved }) => isRemoved)
+    return { name: 'orders', package: debOf(this.release), tokens, afterBackup, backupLog, machines, removed }
+  }
+}
+
+function debOf(minor: number): Deb {
+  const release = `0.${minor}.0`
+  return { release, build: release, path: release, architecture: 'amd64', clusterVersion: minor >> 1, hasAgent: true }
+}

@@ -1,0 +1,74 @@
+// The invariants of one run of a command. world.ts checks that there is one cluster, and that it keeps its writes.
+
+import assert from 'node:assert/strict'
+import type { MachineAction } from '../../../../src/cli/cluster/plan/plan.ts'
+import type { Machine } from './machine.ts'
+import type { World } from './world.ts'
+
+export class Referee {
+  output = ''
+  readonly #world: World
+  /** The nodes that the command has found stopped or has restarted, and has not waited for. */
+  readonly #unready = new Set<Machine>()
+
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  hear(line: string): void {
+    assert(!line.includes('hush'), 'a secret is in the output')
+    this.output += `${line}\n`
+  }
+
+  noteObservation(): void {
+    for (const machine of this.#world.machines)
+      if (machine.leader || !machine.data) this.#unready.delete(machine)
+      else if (!machine.process) this.#unready.add(machine)
+  }
+
+  /** Call this before a step, and its result after the step has succeeded. */
+  watch(machine: Machine, action: MachineAction): () => void {
+    const { machines, acknowledged } = this.#world
+    const { settings, leader } = machine
+    const wasLockedOut = machine.locksApplicationOut()
+    const restarts = action.type === 'set-up' && action.node !== 'keep'
+    const peers = restarts && leader ? machines.filter((each) => each.leader && each.connectsTo(machine)) : []
+    // Empty nodes may found or join the cluster while the command still sets them up.
+    const wasEmpty = this.output.includes('EMPTY') || (restarts && action.isJoinOnly)
+    if (leader && !wasEmpty && (restarts || action.type === 'set-aside' || action.type === 'turn-off')) {
+      const isDown = (each: Machine) => each !== machine && each.isIn(leader.data)
+      // An application may have started the node since the command found it stopped.
+      assert(this.#unready.has(machine) || ![...this.#unready].some(isDown), 'a second voter stops')
+    }
+    return () => {
+      if (restarts) this.#unready.add(machine)
+      if (action.type === 'wait') this.#unready.delete(machine)
+      if (action.type === 'begin') this.#checkLosses(acknowledged)
+      if (action.type === 'hand-over' && leader && machine.secrets.tokens.length > 0)
+        assert(
+          machine.secrets.tokens.some(({ token }) => token === action.token),
+          'an application gets a token that its node refuses',
+        )
+      assert(wasLockedOut || !machine.locksApplicationOut(), 'an application is locked out')
+      assert(
+        peers.every((each) => each.connectsTo(machine)),
+        'a peer is locked out',
+      )
+      for (const [name, value] of Object.entries(settings))
+        assert(
+          machine.settings[name] === value || this.output.includes(`${name}: ${value} ->`),
+          'a setting changes unannounced',
+        )
+    }
+  }
+
+  /** Writes that no disk holds any longer were lost before the command. */
+  #checkLosses(before: readonly number[]): void {
+    const { machines, acknowledged: kept } = this.#world
+    const logs = machines.filter(({ isGone, isEnabled }) => !isGone && isEnabled).flatMap(({ old }) => old)
+    const lost = before.filter((each) => !kept.includes(each) && logs.some(({ writes }) => writes.includes(each)))
+    const points = [...this.output.matchAll(/LOSES every write after entry (\d+)/g)]
+    const isAnnounced = (write: number) => points.some(([, index]) => write > Number(index))
+    assert(lost.every(isAnnounced) || /LOSES .* Earlier writes/.test(this.output), 'a write is lost unannounced')
+  }
+}

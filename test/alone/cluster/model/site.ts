@@ -1,0 +1,189 @@
+// A file and its machines, on which the real loop and the real planners run as they do in commands.ts.
+
+import assert from 'node:assert/strict'
+import type { ClusterFlags } from '../../../../src/cli/cluster/commands.ts'
+import { type Convergence, converge, type MachineAccess } from '../../../../src/cli/cluster/converge.ts'
+import type { Sighting, Sightings } from '../../../../src/cli/cluster/observe/report.ts'
+import { planApply } from '../../../../src/cli/cluster/plan/apply.ts'
+import { planGoingBack } from '../../../../src/cli/cluster/plan/going-back.ts'
+import { type CommandPlan, PlanRefusal, type PlanStep } from '../../../../src/cli/cluster/plan/plan.ts'
+import type { SecretWishes } from '../../../../src/cli/cluster/plan/secrets.ts'
+import { CliFailure } from '../../../../src/cli/failure.ts'
+import { Draft } from './draft.ts'
+import type { Machine } from './machine.ts'
+import { Referee } from './referee.ts'
+import { reportOf } from './report.ts'
+import { carryOut, readSource, StepFailure } from './steps.ts'
+import { World } from './world.ts'
+
+export interface Command extends Omit<ClusterFlags, 'file'> {
+  /** Without it, the command is `apply`. */
+  readonly verb?: 'restore' | 'recover'
+  readonly supplied?: SecretWishes['supplied']
+  readonly declines?: boolean
+}
+
+export interface Disturbance {
+  betweenStages?(): void
+  /** The other steps of its stage still run. */
+  skips?(step: PlanStep): boolean
+  /** Asked at each point inside a step. */
+  kills?(machine: Machine): boolean
+}
+
+export interface Outcome {
+  readonly end: 'done' | 'refused' | 'failed'
+  readonly message: string
+  readonly output: string
+  /** Such as `n1 restart`. */
+  readonly steps: readonly string[]
+}
+
+/** Falsifies what the planner sees, or what it returns. */
+export interface Mistake {
+  sees?(sighting: Sighting): Sighting
+  plans?(plan: CommandPlan): CommandPlan
+}
+
+export class Site {
+  readonly world = new World()
+  readonly draft = new Draft()
+  readonly diary: string[] = []
+  readonly outcomes: Outcome[] = []
+  mistake: Mistake = {}
+
+  add(count = 1): void {
+    const { machines } = this.draft
+    for (let added = 0; added < count; added++)
+      machines.push({ id: `n${machines.length + 1}`, ssh: this.world.addMachine() })
+  }
+
+  machine(id: string): Machine {
+    return this.world.at(this.draft.entry(id).ssh)
+  }
+
+  giveUp(id: string): void {
+    this.machine(id).switchOff()
+    this.machine(id).isGone = true
+  }
+
+  replace(id: string): void {
+    this.giveUp(id)
+    this.draft.entry(id).ssh = this.world.addMachine()
+  }
+
+  /** Makes the machines look as the five commands of release 0.9 have left them. */
+  disown(): void {
+    for (const machine of this.world.machines) {
+      machine.managed = machine.handedToken = null
+      machine.secrets = { ...machine.secrets, tokens: [], app: [] }
+      machine.reboot()
+    }
+  }
+
+  /** Rejects when an invariant breaks. */
+  async run(command: Command = {}, disturbance: Disturbance = {}): Promise<Outcome> {
+    const { world, diary } = this
+    const referee = new Referee(world)
+    const steps: string[] = []
+    let violation: unknown
+    diary.push(`$ ${JSON.stringify(command)}`)
+    const say = (line: string) => {
+      diary.push(line)
+      referee.hear(line)
+      if (!/^\d+\. /.test(line)) return
+      world.elect()
+      disturbance.betweenStages?.()
+    }
+    const machines: MachineAccess = {
+      observe: async () => {
+        world.elect()
+        referee.noteObservation()
+        return this.#observe(command)
+      },
+      tryOut: async ({ on, source }) => {
+        const log = readSource(world, this.machine(on), source)
+        return log ? { last: log.last, timestamp: log.timestamp, text: '' } : { refusal: 'It lacks that point.' }
+      },
+      carryOut: async (step) => {
+        try {
+          steps.push(`${step.on} ${kindOf(step)}`)
+          this.#carryOut(step, referee, disturbance)
+        } catch (error) {
+          // The loop would report it as an ordinary failure of the step.
+          if (!(error instanceof StepFailure)) violation ??= error
+          throw error
+        }
+      },
+    }
+    const agrees = command.dryRun ? null : async () => !command.declines
+    const ending = await converge({
+      machines,
+      plan: this.#planner(command),
+      agrees,
+      say,
+      pause: async () => world.settle(),
+    }).then(
+      () => ({ end: 'done', message: '' }) as const,
+      (error: unknown) => {
+        if (violation || !(error instanceof CliFailure)) throw violation ?? error
+        say(error.message)
+        return { end: error instanceof PlanRefusal ? 'refused' : 'failed', message: error.message } as const
+      },
+    )
+    if (command.dryRun || command.declines) assert(steps.length === 0, 'a step runs without consent')
+    // Rule 20 starts members first, and an application needs its token before the restart that a refusal asks for.
+    // A member outside the file can also join just before the nodes are held.
+    const isLate = /would keep the old|also has/.test(ending.message) && steps.at(-1)?.endsWith('hold')
+    if (ending.end === 'refused' && !isLate)
+      assert(
+        steps.every((step) => / (start|release|hand-over|roll-back)/.test(step)),
+        'a refusal follows a change',
+      )
+    const outcome = { ...ending, output: referee.output, steps }
+    this.outcomes.push(outcome)
+    return outcome
+  }
+
+  #observe({ verb }: Command): Sightings {
+    const dials = verb ? this.draft.wanted.map(({ id, ssh }) => ({ id, peerAddress: ssh })) : null
+    return new Map(
+      this.draft.machines.map(({ id }) => {
+        const sighting = this.machine(id).isOn
+          ? { report: reportOf(this.world, this.machine(id), { readsOld: verb !== undefined, dials }) }
+          : { error: 'timeout', answers: false }
+        return [id, this.mistake.sees?.(sighting) ?? sighting]
+      }),
+    )
+  }
+
+  #carryOut(step: PlanStep, referee: Referee, { skips, kills }: Disturbance): void {
+    const machine = this.machine(step.on)
+    if (!machine.isOn || skips?.(step)) throw new StepFailure('The connection was lost.')
+    const check = referee.watch(machine, step.action)
+    for (const _ of carryOut(this.world, machine, step.action))
+      if (kills?.(machine)) throw new StepFailure('The step was killed.')
+    check()
+  }
+
+  #planner(command: Command): Convergence['plan'] {
+    const { verb, backup = null, until, listenerAt, paused = false, from = null, without = [], gone = [] } = command
+    const { supplied = { peer: [], app: [], tokens: [] } } = command
+    const file = this.draft.read()
+    const secrets = { fresh: (name: string) => `hush-${name}-${this.outcomes.length}`, supplied }
+    const way =
+      verb === 'restore'
+        ? { kind: verb, backup, digest: backup, until, listenerAt, paused }
+        : ({ kind: 'recover', from, without } as const)
+    return (seen, { trials, isRepeat }) => {
+      const plan = verb
+        ? planGoingBack(file, seen, { ...secrets, command: JSON.stringify(command), way, gone, trials })
+        : planApply(file, seen, isRepeat ? secrets : { ...command, ...secrets })
+      return 'stages' in plan ? (this.mistake.plans?.(plan) ?? plan) : plan
+    }
+  }
+}
+
+export function kindOf({ action }: PlanStep): string {
+  return action.type === 'set-up' ? action.node : action.type
+}

@@ -1,0 +1,79 @@
+// What the planners refuse before any change.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { founded, refuses, succeeds } from './model/founded.ts'
+
+test('neither a silent machine nor a missing disk counts as empty, and a machine that answers is not gone', async () => {
+  const site = await founded()
+  await refuses(site, /n2 is not gone/, { verb: 'recover', gone: ['n2'] })
+  site.machine('n2').switchOff()
+  await refuses(site, /Cannot look at n2/)
+  await refuses(site, /--gone n2/, { verb: 'restore' })
+  site.machine('n2').reboot({ isMounted: false })
+  await refuses(site, /Mount the disk/)
+})
+
+test('an empty cluster needs --new, and beside backups also --begin-empty', async () => {
+  const site = await founded(1)
+  site.machine('n1').loseDisk()
+  await refuses(site, /there are backups/, { new: true })
+  await succeeds(site, { new: true, beginEmpty: true })
+  site.replace('n1')
+  await refuses(site, /add --new/)
+})
+
+test('only recover --from chooses among different clusters', async () => {
+  const site = await founded()
+  const { data } = site.machine('n3')
+  await succeeds(site, { verb: 'restore' })
+  site.machine('n3').stop()
+  site.machine('n3').data = data
+  for (const command of [{}, { verb: 'restore' }, { verb: 'recover' }] as const)
+    await refuses(site, /different clusters/, command)
+  await succeeds(site, { verb: 'recover', from: 'n1' })
+})
+
+test('every command refuses a machine that holds another node', async () => {
+  const site = await founded()
+  site.draft.entry('n2').ssh = 'host3'
+  for (const command of [{}, { verb: 'restore' }] as const) await refuses(site, /holds the node n3/, command)
+})
+
+test('a member that is missing from the file blocks apply and restore', async () => {
+  const site = await founded()
+  site.draft.machines.pop()
+  await refuses(site, /n3: \{ removed: true \}/)
+  await refuses(site, /n3 would keep the old cluster's data/, { verb: 'restore' })
+})
+
+test('apply starts the stopped members, and never recovers a lost majority', async () => {
+  const site = await founded()
+  site.machine('n1').stop()
+  site.replace('n2')
+  site.replace('n3')
+  assert.deepEqual((await site.run()).steps, ['n1 start'])
+  await refuses(site, /no majority.*cluster recover/s)
+})
+
+test('a file with which a node would lose its data or its application is refused', async () => {
+  const site = await founded()
+  const { settings } = site.draft
+  for (const [name, value] of Object.entries({ CLUSTER: 'other', DATA_DIR: '/other', MAX_STORE_BYTES: '1048576' })) {
+    site.draft.settings = { ...settings, [name]: value }
+    await refuses(site, new RegExp(`Cannot (change|lower) ${name}`))
+  }
+  site.draft.settings = {}
+  await refuses(site, /has APP_URL, but the file does not/)
+  site.draft.settings = { APP_URL: '' }
+  await succeeds(site)
+  site.draft.release--
+  await refuses(site, /already uses later formats/)
+})
+
+test('a restore onto new machines is refused while removed machines still run the cluster', async () => {
+  const site = await founded()
+  for (const entry of site.draft.machines) entry.isRemoved = true
+  site.add(3)
+  await refuses(site, /n1, n2, n3 would keep the old cluster's data/, { verb: 'restore', backup: '0' })
+})
