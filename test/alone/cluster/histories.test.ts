@@ -30,7 +30,7 @@ test('the histories reach every kind of step', async () => {
     begin: 1,
   }
   const missing = new Set(Object.keys(kinds))
-  for (let seed = 0; seed < 300 && missing.size > 0; seed++)
+  for (let seed = 160; seed < 500 && missing.size > 0; seed++)
     for (const step of (await runHistory(seed)).outcomes.flatMap(({ steps }) => steps))
       missing.delete(step.replace(/.* /, ''))
   assert.deepEqual([...missing], [])

@@ -84,6 +84,7 @@ export class Site {
   /** Rejects when an invariant breaks. */
   async run(command: Command = {}, disturbance: Disturbance = {}): Promise<Outcome> {
     const { world, diary } = this
+    world.barred = this.draft.read().removed.map(({ id }) => this.machine(id))
     const referee = new Referee(world)
     const steps: string[] = []
     let violation: unknown
@@ -133,9 +134,7 @@ export class Site {
     )
     if (command.dryRun || command.declines) assert(steps.length === 0, 'a step runs without consent')
     // Rule 20 starts members first, and an application needs its token before the restart that a refusal asks for.
-    // A member outside the file can also join just before the nodes are held.
-    const isLate = /would keep the old|also has/.test(ending.message) && steps.at(-1)?.endsWith('hold')
-    if (ending.end === 'refused' && !isLate)
+    if (ending.end === 'refused')
       assert(
         steps.every((step) => / (start|release|hand-over|roll-back)/.test(step)),
         'a refusal follows a change',

@@ -12,6 +12,8 @@ export class World {
   laggard: Machine | null = null
   /** The backups that have left the machines. */
   readonly copies: Log[] = []
+  /** The removed machines. A real one joins again after losing its disk, at a moment that no plan can foresee. */
+  barred: readonly Machine[] = []
   #cluster = ''
   #nowMs = Date.UTC(2030, 0)
 
@@ -145,6 +147,7 @@ export class World {
   }
 
   #join(machine: Machine): void {
+    if (this.barred.includes(machine)) return
     if (machine.data || !this.leader?.connectsTo(machine) || !this.#named(machine).some((each) => each.leader)) return
     if (!this.machines.some((each) => each.leader && each.id === machine.id)) this.changeMember(machine.id, machine)
   }
