@@ -77,7 +77,7 @@ Commands that stop the node, replace its data, and start it:
   NAME --undo [OLD]
       Put back the files that --restore, --recover or --rejoin has replaced. OLD
       is the folder that holds them. This lowers fencing tokens. To keep them
-      rising, follow "Undo a restore" in the manual instead.
+      rising, use --hold first, and --recover afterwards.
   NAME --begin-empty
       Move this machine's backups into a subdirectory, so that its node without
       data may found an empty cluster. Run this on each machine.
@@ -187,6 +187,7 @@ as_service() { # PROGRAM [ARGUMENT ...]
 
 # Sets `node` to a program that is recent enough and that the service can run.
 find_node() {
+  [ -z "${node:-}" ] || return 0
   # The deb and the archive bring their own.
   node=$package/runtime/node
   if [ -e "$node" ]; then
@@ -694,6 +695,7 @@ install_instance() { # NAME [SETTING=VALUE ...]
       *) fail "Not a setting: the argument that begins with \"${setting%%[!A-Za-z0-9_.-]*}\". Give NAME=VALUE" ;;
     esac
   done
+  rm -f "$units/raft-sidecar@$name.service.d/raft-sidecar-removed.conf"
   write_drop_in "$@"
   record_disks
   provide_application_token
@@ -717,6 +719,7 @@ install_instance() { # NAME [SETTING=VALUE ...]
   [ -e "$(tokens_file)" ] || [ -n "$(single_token)" ] || grep -Eq '^API_TOKENS?(_FILE)?=.' "$env" ||
     echo "raft-sidecar@$name has no tokens, so every user of this machine may do everything. See $package/docs/operate/security.md" >&2
   check_applications
+  [ ! -e "$settings/$name.managed" ] || echo "Put changed settings into cluster.yaml too, or its next apply reverts them." >&2
   echo "raft-sidecar@$name runs. Its settings are in $env. To see the cluster: raft-sidecar status --instance $name"
 }
 
@@ -927,7 +930,7 @@ uninstall() {
 
 umask 077
 # The services do not get the options of this shell.
-unset NODE_OPTIONS
+unset NODE_OPTIONS node
 [ "${1:-}" != --help ] || { usage && exit; }
 [ "$(id -u)" = 0 ] || fail 'Run this as root'
 [ -d /run/systemd/system ] || fail 'This machine does not run systemd. Start raft-sidecar run with its own supervisor'

@@ -14,7 +14,7 @@ export function problemsPage(source = readFileSync(file, 'utf8')): string {
     'Problems',
     code(file),
     'This page explains every problem that a node can report, the worst first. `raft-sidecar why` and the [alerts](metrics.md#alerts) name the entry for each current problem. Read the message of `why` first, because its advice fits the state of your cluster.',
-    'Under systemd, run `raft-sidecar` as root, and add `--instance NAME` with the name of your service. [Troubleshooting](../operate/troubleshooting.md) says what you must never do, and helps with a node that does not start. [Concepts](../concepts.md) explains the terms.',
+    'Under systemd, run `raft-sidecar` as root, and add `--instance NAME` with the name of your service. If you have a `cluster.yaml`, change settings and members only there, because `cluster apply` reverts other changes. [Troubleshooting](../operate/troubleshooting.md) says what you must never do, and helps with a node that does not start. [Concepts](../concepts.md) explains the terms.',
     problemNames
       .toSorted()
       .map((name) => `[${name}](#${name})`)

@@ -307,8 +307,8 @@ export const problemNames = [
    * - **The node runs.** Check that the firewall allows connections in both directions.
    * - **A host name does not resolve.** Fix the name server, or add the name to `/etc/hosts`. While the name server is
    *   down, a node dials the last address that it knows.
-   * - **Machines have new addresses.** Correct `MEMBERS` on every node, and restart one node after the other. Host
-   *   names in `MEMBERS` save you this work.
+   * - **Machines have new addresses.** Correct `address` in `cluster.yaml`, and apply it. Without that file, correct
+   *   `MEMBERS` on every node, and restart one node after the other. Host names save you this work.
    * - **The machine is gone.** [Replace it](../operate/members.md#replace-a-machine).
    *
    * If `RaftSidecarDown` fires after an autoscaler has removed a machine, make your service discovery drop such
@@ -320,8 +320,8 @@ export const problemNames = [
    * after a restore or a recovery, until the other machines have joined.
    *
    * Start the missing nodes. If one still has the earlier data, [let it join
-   * again](../operate/troubleshooting.md#a-node-has-lost-its-data). If you no longer need a machine, take it out of
-   * `MEMBERS`, and restart the nodes.
+   * again](../operate/troubleshooting.md#a-node-has-lost-its-data). If you no longer need a machine, [remove
+   * it](../operate/members.md#remove-a-machine).
    */
   'members-missing',
   /**
@@ -828,15 +828,16 @@ export const problemNames = [
    * certificates. Any program that reaches their peer port can read and change all data. A node that listens only on
    * loopback and has no credentials causes no warning.
    *
-   * First give every node [a secret or certificates](../operate/security.md). Then run `raft-sidecar-install NAME
-   * PEER_INSECURE=false` on one machine after the other. Without systemd, remove the setting and restart each node.
+   * First give every node [a secret or certificates](../operate/security.md). Then remove the setting, and restart one
+   * node after the other. With the installer alone, give it `PEER_INSECURE=false`.
    */
   'insecure-peers',
   /**
    * A member without a vote has not answered for a minute. This is normal with autoscaling, and raises no alert.
    *
-   * If you still need the member, start it, and it returns automatically. If it is gone permanently, run `raft-sidecar
-   * remove NODE`. A lost member also leaves the list after a day, unless it has `MEMBERS` and lacks `LEAVE_ON_STOP`.
+   * If you still need the member, start it, and it returns automatically. If it is gone permanently, [remove
+   * it](../operate/members.md#remove-a-machine). A lost member also leaves the list after a day, unless it has
+   * `MEMBERS` and lacks `LEAVE_ON_STOP`.
    */
   'member-lost',
   /**

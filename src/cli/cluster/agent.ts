@@ -28,7 +28,7 @@ import {
 } from './service.ts'
 import { beginNewCluster, holdForGoingBack, rollBackFiles, setFilesAside, trySource } from './steps/data.ts'
 import { checkRuntimeOptions, setUpMachine } from './steps/set-up.ts'
-import { endHold, holdNode, startNode, stopUnit, whyNodeIsNotReady } from './steps/unit.ts'
+import { endHold, holdNode, startNode, turnOffNode, whyNodeIsNotReady } from './steps/unit.ts'
 
 export type AgentRequest =
   | MachineAction
@@ -79,8 +79,7 @@ async function answer(service: ServiceLayout, request: AgentRequest, uploads: st
     case 'remove':
       return void (await withOwnNode(service, (client) => client.removeMember(request.member, { timeoutMs: 60_000 })))
     case 'turn-off':
-      for (const unit of [service.timer, service.unit]) await stopUnit(unit)
-      return void (await runTool('systemctl', ['disable', service.timer, service.unit]))
+      return await turnOffNode(service)
     case 'end-restarts':
       return saveText(service.restarted, null)
     case 'hold':

@@ -43,6 +43,7 @@ export function layoutOf(name: string) {
     /** Exists once the command manages the service. It holds the build of the last set-up, if that has finished. */
     managed: own('managed'),
     firstTry: own('first-try'),
+    turnedOff: `${unitDirectory}/raft-sidecar@${name}.service.d/raft-sidecar-removed.conf`,
     // A reboot deletes the following files.
     hold: `/run/systemd/system/raft-sidecar@${name}.service.d/raft-sidecar-hold.conf`,
     awaited: `/run/raft-sidecar-cluster/${name}.awaited`,

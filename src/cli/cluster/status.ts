@@ -4,6 +4,7 @@ import { cliExitCodes } from '../exit-codes.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { columns } from '../terminal.ts'
 import type { Sightings } from './observe/report.ts'
+import { listNames } from './plan/plan.ts'
 import { dataCopies, dataHolders, guideAmong, recoveryChoices, type SeenMachine } from './plan/survey.ts'
 import type { ClusterOutline } from './read-file.ts'
 
@@ -52,7 +53,9 @@ export function clusterStatus(outline: ClusterOutline, seen: Sightings): Printed
   const earlier = recoveryChoices(dataCopies(reporting).filter(({ cluster }) => !current.includes(cluster)))
   const unlisted =
     guide?.data.members.filter(({ id }) => !machines.some((each) => each.id === id && !each.removed)) ?? []
-  const verdict = acceptsWrites ? 'accepts writes' : 'ACCEPTS NO WRITES on the machines that answer'
+  const silent = reporting.filter(({ node }) => node?.application === 'silent')
+  const but = silent.length > 0 ? `, but the application is not ready on ${listNames(silent)}` : ''
+  const verdict = acceptsWrites ? `accepts writes${but}` : 'ACCEPTS NO WRITES on the machines that answer'
   const paragraphs = [
     `Cluster ${outline.name} ${verdict}.${clusters.size > 1 ? ' THE MACHINES HOLD DIFFERENT CLUSTERS.' : ''}`,
     columns([['MACHINE', 'RELEASE', 'NODE', 'DATA'], ...rows]).join('\n'),

@@ -351,7 +351,7 @@ function describe(
     const install = `raft-sidecar-install ${backups.service}`
     const directory = `/var/lib/raft-sidecar-backups/${backups.service}`
     const waits = `so it founds no cluster, and waits for a node that has one: ${answers}`
-    const restore = `If no node has the data any more, run \`${install} --restore ${directory}\` on the machine with the newest files there`
+    const restore = `If no node has the data any more, run \`raft-sidecar cluster restore\`. Without a cluster.yaml, run \`${install} --restore ${directory}\` on the machine with the newest files there`
     const begin = `To begin without that data, run \`${install} --begin-empty\` on each machine`
     const mount = `Mount or repair the disk of ${directory}, and run \`systemctl restart raft-sidecar@${backups.service}\``
     return backups.state === 'found'

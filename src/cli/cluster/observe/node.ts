@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises'
 import { type Client, createClient, type Status } from '../../../js/client/client.ts'
 import { loadClientConfig, loadInstanceConfig } from '../../../server/config/config.ts'
 import { failsHandshakes } from '../../../server/status/member-state.ts'
+import { outageOf } from '../../../server/status/outage.ts'
 import { type ServiceLayout, unitProperties } from '../service.ts'
 import type { RunningNode } from './report.ts'
 
@@ -39,7 +40,7 @@ export async function describeNode(client: Client, status: Status): Promise<Runn
   return {
     role: status.role,
     hasLeader: knowsLeader(status),
-    acceptsWrites: status.acceptsWrites,
+    acceptsWrites: outageOf(status) !== 'writes',
     clusterVersion: status.clusterVersion,
     storeBytes: status.store?.sizeBytes ?? 0,
     reachable: members.filter(({ reachable }) => reachable).map(({ id }) => id),

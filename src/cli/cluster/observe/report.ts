@@ -90,6 +90,7 @@ export interface ClusterOrigin {
 export interface RunningNode {
   readonly role: string
   readonly hasLeader: boolean
+  /** Whether writes are committed, even if the application does not get its commands. */
   readonly acceptsWrites: boolean
   readonly clusterVersion: number
   readonly storeBytes: number

@@ -7,6 +7,7 @@ import { giveToOwner, nodeDisk } from '../../../server/storage/disk/node-disk.ts
 import { checkServiceSettings } from '../check-settings.ts'
 import { inspectFiles } from '../observe/data.ts'
 import { installedDeb } from '../observe/inspect.ts'
+import { describeNode, withOwnNode } from '../observe/node.ts'
 import type { MachineSecrets } from '../observe/report.ts'
 import type { MachineSetup, SetUpAction } from '../plan/plan.ts'
 import {
@@ -36,6 +37,7 @@ export async function setUpMachine(service: ServiceLayout, action: SetUpAction, 
   }
   if (node !== 'keep') saveText(service.awaited, action.awaitsApplication ? 'application' : 'node')
   saveSettings(service, setup)
+  saveText(service.turnedOff, null)
   saveText(afterBackupFile, setup.afterBackup, 0o700)
   // An installer from before 0.10 would restart a running node itself, and then wait for the application.
   if (!deb.hasAgent && node !== 'keep') await stopUnit(service.unit)
@@ -43,9 +45,18 @@ export async function setUpMachine(service: ServiceLayout, action: SetUpAction, 
   // The installer does not sync its files, and they may hold the only copy of a new secret.
   await runTool('sync', ['--file-system', service.env])
   if (node === 'restart' && deb.hasAgent) await untilSafeToStop(service)
-  if (node !== 'keep') await startNode(service, 'restart')
+  if (node === 'restart' || (node === 'start' && !(await hasComeUp(service)))) await startNode(service, 'restart')
   saveText(service.managed, deb.build)
   if (action.marksRestart) saveText(service.restarted, new Date().toISOString())
+}
+
+/**
+ * A node may have started or joined since the plan was made, and the others may now need it. The next plan restarts it
+ * in its turn. Only nodes with expired certificates must restart together.
+ */
+async function hasComeUp(service: ServiceLayout): Promise<boolean> {
+  const node = await withOwnNode(service, describeNode).catch(() => null)
+  return node?.hasLeader === true && !node.hasExpiredCertificate
 }
 
 /** Node.js refuses to start with an option that it does not know. */

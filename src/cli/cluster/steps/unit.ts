@@ -5,7 +5,15 @@ import { messageOf } from '../../../server/base/errors.ts'
 import { whyApplicationIsNotReady, whyNotReady } from '../../commands/commands.ts'
 import { judgeStop } from '../../commands/safe-to-stop.ts'
 import { knowsLeader, withOwnNode } from '../observe/node.ts'
-import { lastWords, runTool, type ServiceLayout, savedText, saveText, unitProperties } from '../service.ts'
+import {
+  dataDirectoryOf,
+  lastWords,
+  runTool,
+  type ServiceLayout,
+  savedText,
+  saveText,
+  unitProperties,
+} from '../service.ts'
 
 export async function stopUnit(unit: string): Promise<void> {
   if ((await unitProperties(unit)).ActiveState === 'inactive') return
@@ -29,6 +37,13 @@ export async function holdNode(service: ServiceLayout, command: string): Promise
 export async function endHold(service: ServiceLayout): Promise<void> {
   saveText(service.hold, null)
   await runTool('systemctl', ['daemon-reload'])
+}
+
+/** The application can still start the unit. A removed node then stops again, but one without its data would join. */
+export async function turnOffNode(service: ServiceLayout): Promise<void> {
+  saveText(service.turnedOff, `[Unit]\nAssertPathExists=${dataDirectoryOf(service).replaceAll('%', '%%')}/metafile`)
+  await runTool('systemctl', ['disable', service.timer, service.unit])
+  for (const unit of [service.timer, service.unit]) await stopUnit(unit)
 }
 
 /** Unlike the installer, this never restarts a node that knows no leader. */
@@ -59,7 +74,7 @@ export function whyNodeIsNotReady(service: ServiceLayout, timeoutMs: number): Pr
 }
 
 async function poll(timeoutMs: number, check: () => Promise<string | null>): Promise<string | null> {
-  for (const endMs = performance.now() + timeoutMs; ; await delay(400)) {
+  for (const endMs = performance.now() + timeoutMs; ; await delay(1000)) {
     const reason = await check()
     if (reason === null || performance.now() > endMs) return reason
   }
