@@ -73,6 +73,10 @@ describe('after an upgrade from release 0.8', { skip: commit === '' && 'needs re
     await cluster.serve()
     // The restored log begins after the backup, so the new member needs the snapshot.
     const member = cluster.start('n2')
+    await cluster.serve()
+    await cluster.caughtUp('n2')
+    // Only a write makes a comparison due, and the new member takes part only in those after its snapshot.
+    await call(node, 'transactions', { then: [{ set: 'joined', value: true }] })
     await until('equal stores', async () => (await cluster.status('n1'))?.store?.comparison?.agreeing.length === 2)
     // Such long rows can keep a member silent for longer than `snapshot --erase` waits for it.
     const client = createClient({ url: node.apiUrl })
