@@ -42,7 +42,7 @@ interface Overview {
     readonly id: string
     readonly reachable: boolean
     readonly cluster: string | null
-    readonly held: boolean
+    readonly held: string | null
     readonly old: readonly {
       readonly name: string
       readonly cluster: string | null

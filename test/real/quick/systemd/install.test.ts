@@ -157,10 +157,10 @@ function withFunctions(names: readonly string[], commands: string, variables: Re
 }
 
 it('an installation and an upgrade stop before their first change when systemd is older than 247', () => {
-  const real = ['fail', 'use_name', 'check_systemd', 'install_units', 'install_instance', 'upgrade']
+  const real = ['fail', 'use_name', 'check_systemd', 'check_settings', 'install_units', 'install_instance', 'upgrade']
   const faked =
     'systemctl() { echo "$printed"; }; check_application_urls() { :; }; check_disks() { :; }; find_node() { echo next; exit; }'
-  for (const command of ['install_instance shop', 'upgrade']) {
+  for (const command of ['install_instance shop JOIN=n1:4000', 'upgrade']) {
     const run = (printed: string) => withFunctions(real, `${faked}; ${command}`, { printed, settings: '/nowhere' })
     for (const printed of ['systemd 219\n+PAM', 'systemd 246 (246.6-1ubuntu1)\n+PAM', '']) {
       const { status, stdout, stderr } = run(printed)
@@ -200,7 +200,7 @@ it('an upgrade ties a service to its disks, and no command forgets or uses a dis
     `fail put use_name saved_value data_directory disks_file missing_disk disk_lines tie_to_disks record_disks
     check_disks upgrade install_instance replace_data`.split(/\s+/)
   const idle =
-    'install_units provide_application_token provide_application_url restart check_application_urls find_node'
+    'install_units provide_application_token provide_application_url restart check_application_urls check_settings find_node'
   const faked = `${idle.replace(/\w+/g, '$&() { :; };')} instances() { echo shop; }; while_stopped() { echo "$1"; }
     systemctl() { case $* in show*sidecar@shop) echo -/optional /bound/shop:/inside:rbind ;; esac; }
     mountpoint() { echo "$mounted" | grep -Fqx "$2"; }`
@@ -253,11 +253,11 @@ function install(directory: string, ...given: readonly string[]) {
     'install_instance',
   ]
   const faked =
-    'check_disks record_disks install_units write_drop_in provide_application_token systemctl is_outdated restart tokens_file single_token check_applications'
+    'check_disks check_settings record_disks install_units write_drop_in provide_application_token systemctl is_outdated restart tokens_file single_token check_applications'
   const run = [
     `eval "$(sed -n '${real.map((name) => `/^${name}()/,/^}/p`).join('; ')}' "$0")"`,
     ...faked.split(' ').map((name) => `${name}() { echo ${name}; }`),
-    'umask 077; setpriv() { false; }',
+    'umask 077; setpriv() { false; }; is_held() { false; }',
     'install_instance shop JOIN=127.0.0.1:4000 "$@"',
   ]
   const env = { PATH: process.env.PATH, settings: directory, package: directory, units: directory }

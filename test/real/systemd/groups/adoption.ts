@@ -52,8 +52,8 @@ export async function adoptRunbooks(world: World): Promise<void> {
     for (const machine of [n1, n3]) delete world.entryOf(machine).package
     await upgrade(world, before)
     await checkClosed(n1)
-    world.file.package = earlierDeb
-    await world.refuses('apply', /cluster version/)
+    world.entryOf(n1).package = earlierDeb
+    await world.refuses('apply', /already uses later formats/)
   })
 }
 
@@ -133,7 +133,7 @@ function runbook(heading: string): readonly string[] {
   return earlierCommandsOf(releaseOf(runbooksVersion), 'operate/installing.md', heading)
 }
 
-/** The runbooks need a login as root, and hosts with the names of their nodes. The machines have both only meanwhile. */
+/** The runbooks need a login as root, and hosts with the names of their nodes. They get both only meanwhile. */
 async function installEarlier(world: World, commands: string): Promise<void> {
   const permitRoot = (value: string) =>
     world.each(`sed -i 's/^PermitRootLogin .*/PermitRootLogin ${value}/' ${sshdSettings} && systemctl restart ssh`)

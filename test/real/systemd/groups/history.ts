@@ -98,7 +98,7 @@ export async function withoutApplications(world: World, undo: () => Promise<unkn
 export async function clusterIdOf(world: World): Promise<string> {
   const { machines } = await world.status()
   const id = machines[0]?.cluster ?? assert.fail('n1 holds no cluster')
-  for (const { cluster, held } of machines) assert.deepEqual({ cluster, held }, { cluster: id, held: false })
+  for (const { cluster, held } of machines) assert.deepEqual({ cluster, held }, { cluster: id, held: null })
   return id
 }
 

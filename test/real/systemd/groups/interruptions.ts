@@ -26,8 +26,6 @@ interface Attempt {
 interface Operation {
   /** Runs once on each machine, before the installation. */
   readonly setUp?: string
-  /** Whether the repeat may refuse, because the cluster accepts writes again. */
-  readonly mayBecomeNeedless?: boolean
   prepare(world: World): Promise<Attempt>
 }
 
@@ -52,7 +50,6 @@ const operations: Readonly<Record<string, Operation>> = {
   },
   // The majority is down, but has its data. The newest log has every acknowledged write, and that of n1 does not.
   recover: {
-    mayBecomeNeedless: true,
     async prepare(world) {
       await leaveFirstBehind(world)
       await world.machines[1].sh('systemctl stop raft-sidecar@orders')
@@ -83,20 +80,18 @@ export const interruptions: Readonly<Record<string, Group>> = Object.fromEntries
 async function killAfterEachStep(world: World, operation: Operation, aftermath: Aftermath): Promise<void> {
   await world.install(operation.setUp)
   let isKilled = true
-  for (let step = Number(process.env.FIRST_KILL ?? 1); isKilled; step++)
+  for (let step = Number(process.env.FIRST_KILL ?? 1); isKilled; )
     await world.step(`Kill after step ${step}`, async () => {
       const clusterId = await clusterIdOf(world)
       const { command, check } = await operation.prepare(world)
-      const line = await world.operator.interrupt(`${command} --yes`, (text) => text.startsWith(`${step}. `))
-      console.log(`  ${line ?? 'The command has no further step.'}`)
-      isKilled = line !== null
+      const lines = await world.operator.interrupt(`${command} --yes`, step)
+      console.log(`  ${lines.join(', ') || 'The command has no further step.'}`)
+      isKilled = lines.length > 0
+      step += lines.length
       assert.ok(isKilled || step > 1, 'the command prints its steps')
       if (isKilled) {
         if (aftermath !== 'repeat') await reboot(world, aftermath, clusterId)
-        await world.paste(command).catch(async (error) => {
-          const isRefusal = !/^\d+\. /m.test(error.stdout)
-          if (!(operation.mayBecomeNeedless && isRefusal && (await world.status()).acceptsWrites)) throw error
-        })
+        await world.paste(command)
       }
       await check()
     })

@@ -57,6 +57,15 @@ export async function checkGrowing(world: World): Promise<void> {
     await allVote()
     await world.hasNothingToDo()
   })
+  await world.smoothStep('A removed node joins only through the file, with or without its data', async () => {
+    await n5.sh('rm -r /var/lib/private/raft-sidecar/orders')
+    await assert.rejects(n5.sh('systemctl start raft-sidecar@orders'), /Assertion failed/)
+    world.members = [n1, n2, n3, n4, n5]
+    world.edit('Add machines')
+    await world.cluster('apply')
+    await world.startApplications()
+    await allVote()
+  })
 }
 
 /** A further machine stands by, leaves, returns, and vanishes. */

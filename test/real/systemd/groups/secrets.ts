@@ -55,7 +55,7 @@ export async function checkRotations(world: World): Promise<void> {
   await world.smoothStep('A plain apply finishes a rotation', () =>
     checkRotated(async () => {
       const rotate = `${commandsOf('Rotate the secret')} --yes`
-      assert.ok(await world.operator.interrupt(rotate, (line) => line.startsWith('2. ')))
+      assert.notDeepEqual(await world.operator.interrupt(rotate, 2), [])
       await world.cluster('apply')
     }),
   )

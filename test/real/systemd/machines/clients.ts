@@ -4,7 +4,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { until } from '../../../../scripts/harness/until.ts'
 
 const url = 'http://10.0.0.254:8200/writes'
-const clients = 8
+/** Fewer clients leave more of a small computer to the machines. */
+const clients = Number(process.env.CLIENTS ?? 8)
 const pauseMs = 50
 /** No client waits longer for an answer. A write has failed if it takes longer, with all its retries. */
 const timeoutMs = 10_000

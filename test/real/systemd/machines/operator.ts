@@ -1,5 +1,5 @@
-// The operator's computer: a shell, which the commands of the manual are pasted into. It has `raft-sidecar` from the npm
-// package, and that program finds only Node.js and ssh.
+// The operator's computer: a shell, which the commands of the manual are pasted into. It has `raft-sidecar` from the
+// npm package, and that program finds only Node.js and ssh.
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -55,19 +55,22 @@ export class Operator {
     return await this.#start(commands).output
   }
 
-  /** Kills one command when it prints a line that `isLast` accepts. Returns that line, or null if there was none. */
-  async interrupt(command: string, isLast: (line: string) => boolean): Promise<string | null> {
+  /**
+   * Kills the command once this step has reached its machine, where it runs to its end. Returns the lines of that step
+   * and of those that have begun with it. There are none if the command has fewer steps.
+   */
+  async interrupt(command: string, step: number): Promise<readonly string[]> {
     const { shell, output } = this.#start(`exec ${command}`)
-    let last: string | null = null
+    const lines: string[] = []
     createInterface(shell.stdout).on('line', (line) => {
-      if (last !== null || !isLast(line)) return
-      last = line
-      shell.kill('SIGKILL')
+      if (!(Number(/^(\d+)\. /.exec(line)?.[1]) >= step)) return
+      // The command prints the line before it sends the step. No step is over within this time.
+      if (lines.push(line) === 1) setTimeout(() => shell.kill('SIGKILL'), 100)
     })
     await output.catch((error) => {
-      if (last === null) throw error
+      if (lines.length === 0) throw error
     })
-    return last
+    return lines
   }
 
   #start(commands: string) {
