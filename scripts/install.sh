@@ -658,6 +658,10 @@ install_instance() { # NAME [SETTING=VALUE ...]
     *) fail "Give MEMBERS=n1=10.0.0.1:4000,... to found a cluster, or JOIN=10.0.0.1:4000 to join one" ;;
   esac
   check_settings "$@"
+  ! is_held || restarts=
+  [ -n "$restarts" ] || case " $* " in
+    *' API_TOKENS_FILE= '*) fail 'Removing the tokens needs a restart. Repeat this command without --no-restart or a hold' ;;
+  esac
   install_units
   install -d -m 755 "$settings"
   [ -z "$log" ] || choose_backup_log "$log"
@@ -702,8 +706,7 @@ install_instance() { # NAME [SETTING=VALUE ...]
   provide_application_url
   systemctl enable --quiet "raft-sidecar@$name" "raft-sidecar-backup@$name.timer"
   systemctl start "raft-sidecar-backup@$name.timer"
-  if [ -z "$restarts" ] || is_held; then
-    [ -z "$opens" ] || fail 'Removing the tokens needs a restart. Repeat this command without --no-restart or a hold'
+  if [ -z "$restarts" ]; then
     echo "raft-sidecar@$name is set up, and was not started or restarted."
     return
   fi
@@ -959,6 +962,7 @@ case ${1:-} in
   *) case ${2:-} in
     --restore | --recover | --rejoin | --undo | --begin-empty) replace_data "$@" ;;
     --report | --hold | --release)
+      [ $# = 2 ] || fail "Give nothing after $2. See raft-sidecar-install --help"
       use_name "$1"
       [ -e "$env" ] || [ "$2" = --report ] || echo "This machine has no service raft-sidecar@$name yet." >&2
       find_node

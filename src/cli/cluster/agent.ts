@@ -19,7 +19,6 @@ import {
   afterBackupFile,
   dataDirectoryOf,
   debHome,
-  lastWords,
   layoutOf,
   runTool,
   type ServiceLayout,
@@ -28,7 +27,7 @@ import {
 } from './service.ts'
 import { beginNewCluster, holdForGoingBack, rollBackFiles, setFilesAside, trySource } from './steps/data.ts'
 import { checkRuntimeOptions, setUpMachine } from './steps/set-up.ts'
-import { endHold, holdNode, startNode, turnOffNode, whyNodeIsNotReady } from './steps/unit.ts'
+import { endHold, holdNode, runBackupUnit, startNode, turnOffNode, whyNodeIsNotReady } from './steps/unit.ts'
 
 export type AgentRequest =
   | MachineAction
@@ -73,9 +72,7 @@ async function answer(service: ServiceLayout, request: AgentRequest, uploads: st
       return saveText(service.handedToken, request.token, 0o600)
     case 'back-up':
       saveText(afterBackupFile, request.afterBackup, 0o700)
-      return void (await runTool('systemctl', ['start', service.backupUnit]).catch(async () => {
-        throw new Error(`The backup or its copy has failed. ${await lastWords(service.backupUnit, 'info')}`)
-      }))
+      return await runBackupUnit(service)
     case 'remove':
       return void (await withOwnNode(service, (client) => client.removeMember(request.member, { timeoutMs: 60_000 })))
     case 'turn-off':

@@ -159,7 +159,10 @@ async function change(
     await machines.connect()
     if (!flags.dryRun) await machines.lock(`${userName()}@${hostname()} (${command}, process ${process.pid})`)
     const seen = await converge({ machines, plan, agrees: flags.dryRun ? null : agrees, say, pause: () => delay(1000) })
-    return flags.dryRun ? {} : { text: diagnoses(outline, seen) }
+    const next =
+      flags.gone &&
+      `Keep ${flags.gone.join(', ')} switched off. Replace each with an empty machine, or mark it as removed, and run \`raft-sidecar cluster apply\`.`
+    return flags.dryRun ? {} : { text: `${diagnoses(outline, seen)}\n${next ?? ''}` }
   } finally {
     await machines.close()
   }

@@ -75,7 +75,10 @@ export class RemoteMachines implements MachineAccess {
       this.#options.say(`Waiting for the lock of ${first}.`)
       // The session of a command that was cut off ends within that time.
       const second = await holder(35)
-      if (second !== '') refusePlan(`Another command holds the lock: ${second}. Try again when it has ended.`)
+      if (second !== '')
+        refusePlan(
+          `Another command holds the lock: ${second}. Try again when it has ended. If it was killed, its last step still runs there.`,
+        )
     }
   }
 
@@ -111,8 +114,8 @@ export class RemoteMachines implements MachineAccess {
     for (let told = '', endMs = performance.now() + waitMs; ; ) {
       const reason = await this.#ask<string | null>(on, action)
       if (reason === null) return
-      if (performance.now() > endMs) throw new Error(reason)
-      if (reason.replace(/\d/g, '') !== told) this.#options.say(`   ${on} is not ready yet: ${reason}`)
+      if (action.type === 'wait' && performance.now() > endMs) throw new Error(reason)
+      if (reason.replace(/\d/g, '') !== told) this.#options.say(`   Waiting for ${on}: ${reason}`)
       told = reason.replace(/\d/g, '')
     }
   }

@@ -42,11 +42,11 @@ export function layoutOf(name: string) {
     backups: `/var/lib/raft-sidecar-backups/${name}`,
     /** Exists once the command manages the service. It holds the build of the last set-up, if that has finished. */
     managed: own('managed'),
+    awaited: own('awaited'),
     firstTry: own('first-try'),
     turnedOff: `${unitDirectory}/raft-sidecar@${name}.service.d/raft-sidecar-removed.conf`,
     // A reboot deletes the following files.
     hold: `/run/systemd/system/raft-sidecar@${name}.service.d/raft-sidecar-hold.conf`,
-    awaited: `/run/raft-sidecar-cluster/${name}.awaited`,
     restarted: `/run/raft-sidecar-cluster/${name}.restarted`,
   }
 }
@@ -102,7 +102,7 @@ export async function unitProperties(unit: string): Promise<SettingValues> {
 /** What the unit's own programs have last written, without the lines of systemd. */
 export async function lastWords(unit: string, priority: 'err' | 'info'): Promise<string> {
   const { InvocationID: run } = await unitProperties(unit)
-  const options = [`--priority=${priority}`, '--lines=3', '--output=cat'] as const
+  const options = [`--priority=${priority}`, '--lines=8', '--output=cat'] as const
   const lines = await runTool('journalctl', [`_SYSTEMD_INVOCATION_ID=${run}`, ...options]).catch(() => '')
-  return `${lines.replace(/^\{.*\n?/gm, '').trim()} To see more, run there: journalctl --unit ${unit}`.trim()
+  return `${lines.replace(/^\{.*\n?/gm, '').trim()}\nTo see more, run there: journalctl --unit ${unit}`.trim()
 }

@@ -4,6 +4,7 @@ import { cliExitCodes } from '../exit-codes.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { columns } from '../terminal.ts'
 import type { Sightings } from './observe/report.ts'
+import { hasReturned } from './plan/apply.ts'
 import { listNames } from './plan/plan.ts'
 import { dataCopies, dataHolders, guideAmong, recoveryChoices, type SeenMachine } from './plan/survey.ts'
 import type { ClusterOutline } from './read-file.ts'
@@ -48,20 +49,33 @@ export function clusterStatus(outline: ClusterOutline, seen: Sightings): Printed
       ? (files?.replace('join-only', 'none') ?? '')
       : `cluster ${cluster.slice(0, 8)}, entry ${last?.index}`,
   ])
-  const clusters = new Set(dataHolders(reporting).map(({ data }) => data.cluster))
+  const holders = dataHolders(reporting)
+  const returned = holders.filter((machine) => hasReturned(machine, holders))
+  const clusters = new Set(holders.filter((machine) => !returned.includes(machine)).map(({ data }) => data.cluster))
   const current = clusters.size === 1 ? [...clusters] : []
   const earlier = recoveryChoices(dataCopies(reporting).filter(({ cluster }) => !current.includes(cluster)))
   const unlisted =
     guide?.data.members.filter(({ id }) => !machines.some((each) => each.id === id && !each.removed)) ?? []
-  const silent = reporting.filter(({ node }) => node?.application === 'silent')
+  const silent = reporting.filter(({ node }) => node?.hasLeader && node.application === 'silent')
   const but = silent.length > 0 ? `, but the application is not ready on ${listNames(silent)}` : ''
   const verdict = acceptsWrites ? `accepts writes${but}` : 'ACCEPTS NO WRITES on the machines that answer'
+  const gone = machines.filter(({ state }) => state === 'unreachable').map(({ id }) => id)
   const paragraphs = [
     `Cluster ${outline.name} ${verdict}.${clusters.size > 1 ? ' THE MACHINES HOLD DIFFERENT CLUSTERS.' : ''}`,
     columns([['MACHINE', 'RELEASE', 'NODE', 'DATA'], ...rows]).join('\n'),
     diagnoses(outline, seen),
     unlisted.length > 0 && `Further members: ${unlisted.map(({ id }) => id).join(', ')}`,
-    earlier && `To continue with other data, and give up the writes that it lacks:${earlier}`,
+    returned.length > 0 &&
+      `The data on ${listNames(returned)} is from before a restore or a recovery. Run \`raft-sidecar cluster apply\`, which sets it aside.`,
+    clusters.size === 0 &&
+      reporting.length > 0 &&
+      'No machine that answers has readable data. `raft-sidecar cluster apply --dry-run` says what you can do.',
+    guide === undefined &&
+      clusters.size === 1 &&
+      reporting.every(({ hold }) => hold === null) &&
+      `Start the missing machines, and run \`raft-sidecar cluster apply\`. Only if the majority is lost permanently:\n  raft-sidecar cluster recover${gone.length > 0 ? ` --gone ${gone.join()}` : ''}`,
+    earlier &&
+      `${clusters.size === 1 ? 'Only to UNDO a restore or a recovery, which loses every write since' : 'To continue with one cluster, and lose the writes that it lacks'}:${earlier}`,
   ]
   const exitCode = acceptsWrites ? cliExitCodes.ok : cliExitCodes.refused
   return {

@@ -166,6 +166,7 @@ export function oldestPositionOf(plan: ReadPlan): number {
 }
 
 function earlierDumps(plan: ReadPlan): string {
+  if (!plan.positions?.first) return ''
   if (!('oldestPosition' in plan)) return ' For an earlier dump, add --listener-at with its position.'
   const oldest = oldestPositionOf(plan)
   return oldest < (plan.positions?.first ?? 0) ? ` With --listener-at, a dump fits from position ${oldest} on.` : ''

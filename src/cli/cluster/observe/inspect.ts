@@ -106,12 +106,15 @@ function secretsOf(service: ServiceLayout, hasCopiedAuthorities: boolean): Machi
   const files = Object.fromEntries(
     names.map((name) => [name, savedText(service.files[name])]).filter(([, text]) => text),
   )
-  // After a change to certificates, the secret's file stays, but the unit no longer loads it.
+  // A file counts only if the unit loads it. For example, the secret's file stays after a change to certificates.
   const credentials = savedText(`${unitDirectory}/${service.unit}.d/credentials.conf`)
   return {
     peer: credentials?.includes('=PEER_SECRET:') === false ? [] : wordsIn(service.peerSecret),
     app: wordsIn(service.appSecret).reverse(),
-    tokens: existsSync(service.tokens) ? readTokens(service.tokens) : [],
+    tokens:
+      existsSync(service.tokens) && credentials?.includes('API_TOKENS_FILE') !== false
+        ? readTokens(service.tokens)
+        : [],
     singleToken: savedText(service.singleToken)?.trim() ?? null,
     files,
   }

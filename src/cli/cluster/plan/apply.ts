@@ -1,7 +1,6 @@
 // Plans `cluster apply`. It never loses a write: it starts stopped members, adds, removes, and then restarts one node
 // after the other.
 
-import { timeOfBeginning } from '../../../server/founding/beginning.ts'
 import type { ClusterFile } from '../file.ts'
 import type { Sightings } from '../observe/report.ts'
 import {
@@ -32,6 +31,7 @@ import {
   refuseSeveralClusters,
   type SeenMachine,
   surveyMachines,
+  timeOfFounding,
   type WantedMachine,
 } from './survey.ts'
 
@@ -45,10 +45,14 @@ export function planApply(file: ClusterFile, seen: Sightings, wishes: ApplyWishe
   const survey = surveyMachines(file, seen, null)
   const { wanted } = survey
   const held = wanted.find(({ hold }) => hold !== null && hold !== 'raft-sidecar cluster apply')
-  if (held)
+  if (held) {
+    const giveUp = wanted.some(isEmpty)
+      ? 'finish it first, and then undo it. If it cannot finish, run `raft-sidecar cluster recover`'
+      : `run \`raft-sidecar-install ${file.name} --release\` on each machine`
     refusePlan(
-      `${held.id} is held by \`${held.hold}\`, which is unfinished. Repeat that command. To give it up, run \`raft-sidecar-install ${file.name} --release\` on each machine.`,
+      `${held.id} is held by \`${held.hold}\`. Repeat that command to finish its work. To give it up, ${giveUp}.`,
     )
+  }
   const rollBacks = planRollBacks(survey)
   if (rollBacks) return rollBacks
   refuseHarmfulChanges(file, wanted)
@@ -71,7 +75,10 @@ export function planApply(file: ClusterFile, seen: Sightings, wishes: ApplyWishe
   const secrets = planSecrets(file, members, wishes)
   const handOver = planHandOver(wanted, secrets)
   if (handOver.length > 0) return partialPlan([handOver], secrets.notes)
-  return planChanges({ ...survey, file, guide, members, secrets }, wishes.restart === true)
+  return planChanges(
+    { ...survey, file, guide, members, secrets },
+    wishes.restart === true || members.some(({ isRestarted }) => isRestarted),
+  )
 }
 
 function isEmpty({ files }: SeenMachine): boolean {
@@ -79,11 +86,10 @@ function isEmpty({ files }: SeenMachine): boolean {
 }
 
 /** Whether a restore or a recovery went on without this machine, and its old cluster has not gone on as well. */
-function hasReturned({ id, data, node }: DataHolder, all: readonly DataHolder[]): boolean {
+export function hasReturned({ id, data, node }: DataHolder, all: readonly DataHolder[]): boolean {
   const successor = all.find((other) => other.data.after > data.after && other.data.origin?.gone.includes(id))
   if (successor === undefined || node?.hasLeader) return false
-  const beganMs = timeOfBeginning({ index: successor.data.after, term: 0 })
-  return data.timestamp !== null && Date.parse(data.timestamp) <= beganMs
+  return data.timestamp !== null && data.timestamp <= timeOfFounding(successor.data)
 }
 
 function refuseUnlistedMembers(file: ClusterFile, holders: readonly DataHolder[], guide: GuideNode | undefined): void {
@@ -129,7 +135,10 @@ function planFounding(file: ClusterFile, { wanted, removed }: MachineSurvey, wis
         .map((machine) => stepOn(machine, 'move its backups into a subdirectory', { type: 'begin-empty' })),
       wanted.map(waitStep),
     ],
-    notes: [`This founds the new, EMPTY cluster ${file.name}.`, ...secrets.notes],
+    notes: [
+      `This founds the new, EMPTY cluster ${file.name}. Each machine then takes a backup, unless its hooks do not answer yet.`,
+      ...secrets.notes,
+    ],
   }
 }
 
@@ -221,7 +230,7 @@ function planChanges(working: Working, restartsAll: boolean): CommandPlan {
         [setUpStep(change, 'restart the node', { node: 'restart', marksRestart: restartsAll })],
         [waitStep(change.machine)],
       ])
-  const stages = [
+  const first = [
     backup.slice(0, 1),
     down.map((change) => setUpStep(change, 'start the node', { node: 'start', marksRestart: restartsAll })),
     down.map(({ machine }) => waitStep(machine)),
@@ -235,6 +244,8 @@ function planChanges(working: Working, restartsAll: boolean): CommandPlan {
       .filter(({ machine }) => machine.awaited !== null || !machine.node?.hasLeader)
       .map(({ machine }) => waitStep(machine)),
     ...roll(restarts.filter((change) => !isFirst(change))),
+  ]
+  const last = [
     ...roll(secondRound.filter(({ restartFor }) => restartFor.length > 0)),
     wanted
       .filter(({ isRestarted }) => isRestarted || restartsAll)
@@ -253,7 +264,9 @@ function planChanges(working: Working, restartsAll: boolean): CommandPlan {
     joining.some(({ setup }) => setup.settings.APP_WEBHOOK_URL) &&
       'If your listener has a database, copy it from another instance after the new node has joined. Start the listener only then.',
   ]
-  return { stages, notes: notes.filter((note) => note !== false) }
+  const plan = { stages: [...first, ...last], notes: notes.filter((note) => note !== false) }
+  // No node drops the earlier credentials before the reports show that all nodes run with the new ones.
+  return secrets.isFirstRound ? { ...plan, certainStages: first.length } : plan
 }
 
 /** The change of the second round, in which a node drops the earlier credentials of its peers. */

@@ -30,6 +30,7 @@ import {
   planRollBacks,
   refuseSeveralClusters,
   surveyMachines,
+  timeOfFounding,
 } from './survey.ts'
 
 export interface GoingBackWishes extends SecretWishes {
@@ -69,14 +70,20 @@ export function planGoingBack(file: ClusterFile, seen: Sightings, wishes: GoingB
   const others = wanted.filter(({ id }) => id !== source.id)
   const holds = wanted
     .filter(({ hold, state }) => hold !== command || state === 'running')
-    .map((machine) => stepOn(machine, 'stop the node, and keep it stopped', { type: 'hold', command }))
+    .map((machine) =>
+      stepOn(
+        machine,
+        machine.setUp === 'none' ? 'keep the node from starting early' : 'stop the node, and keep it stopped',
+        { type: 'hold', command },
+      ),
+    )
   const copies = dataCopies([...wanted, ...survey.removed])
   const above = copies.reduce((highest, { last }) => latestOf(highest, last), { index: 0, term: 0 })
   const stages = [
     holds,
     setUpStopped(changes),
     others
-      .filter(({ files }) => files !== 'join-only')
+      .filter(({ files, setUp }) => files !== 'join-only' && (files !== 'none' || setUp !== 'none'))
       .map((machine) => stepOn(machine, 'set its files aside', { type: 'set-aside' })),
     [stepOn(source, chosen.what, { type: 'begin', source: chosen.source, origin: { choice, gone }, above })],
     [releaseStep(source)],
@@ -85,6 +92,9 @@ export function planGoingBack(file: ClusterFile, seen: Sightings, wishes: GoingB
   ]
   const notes = [
     ...describeLosses(chosen, wanted),
+    way.kind === 'restore' && way.listenerAt !== undefined && `Your dump at position ${way.listenerAt} fits.`,
+    wanted.some(({ listed }) => listed.settings.APP_WEBHOOK_URL) &&
+      "This changes no listener's database. Dump each one first, if it still exists. A listener that has a lost command stops until you load an earlier dump.",
     gone.length > 0 &&
       `SWITCH OFF ${gone.join(', ')} first. Machines that are only cut off could go on as a second cluster.`,
     holders.length > 0 &&
@@ -132,7 +142,7 @@ function planFinishing(way: WayBack, changes: readonly MachineChange[], secrets:
   const note =
     way.kind === 'recover' && way.from === null
       ? 'The cluster has a majority, so it needs no further recovery.'
-      : 'The cluster has already gone back to that data. It keeps every write since then. To go back again, name another point.'
+      : `The cluster has already gone back with these options, at ${newest && timeOfFounding(newest.data)}. It does NOT go back again, and keeps every write since then. To go back again, name another point.`
   const backups = backupSteps(changes.filter(({ machine }) => machine.backups !== 'current'))
   return { stages: [setUps, stopped.map(releaseStep), late.map(waitStep), backups], notes: [note] }
 }
@@ -142,7 +152,9 @@ function refuseAnswering(seen: Sightings, { wanted }: MachineSurvey, gone: reado
     const sighting = seen.get(id)
     const witness = wanted.find(({ listening }) => listening.includes(id))
     if (witness || (sighting && ('report' in sighting || sighting.answers)))
-      refusePlan(`${id} is not gone: it answers ${witness?.id ?? 'ssh'}. Switch it off, or take it out of --gone.`)
+      refusePlan(
+        `${id} is not gone: it answers ${witness?.id ?? 'ssh'}. Switch it off, or take it out of --gone. If its \`ssh\` now leads to another machine, delete its entry from the file.`,
+      )
   }
   if (wanted.length === 0) refusePlan('Every machine is gone. List new ones in the file, and restore with --backup.')
 }

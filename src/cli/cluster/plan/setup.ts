@@ -107,8 +107,9 @@ export function refuseHarmfulChanges(file: ClusterFile, machines: readonly Wante
         `Other services on ${id} use release ${installed.release}, and share its program. Name that \`package\`.`,
       )
     if (own.NODE_ID === undefined) continue
+    const isUnused = machine.setUp === 'unfinished' && machine.files === 'none' && machine.old.length === 0
     for (const [name, byDefault] of Object.entries({ CLUSTER: 'default', DATA_DIR: '' }))
-      if ((own[name] ?? byDefault) !== (settings[name] || byDefault))
+      if (!isUnused && (own[name] ?? byDefault) !== (settings[name] || byDefault))
         refusePlan(
           `Cannot change ${name} of ${id}: the node would not find its data. Write \`${name}: "${own[name] ?? byDefault}"\` in its settings.`,
         )
@@ -130,7 +131,7 @@ export function refuseHarmfulChanges(file: ClusterFile, machines: readonly Wante
     const falls = before.length > 0 && before.every((bytes) => wanted < bytes)
     if (falls && (storeBytes === undefined ? machine.data !== null : wanted < storeBytes))
       refusePlan(
-        `Cannot lower MAX_STORE_BYTES of ${machine.id} to ${formatSize(wanted)}: ${storeBytes === undefined ? "the store's size is unknown without a leader" : `the store holds ${storeBytes} bytes`}. Keep the present limit in the file.`,
+        `Cannot lower MAX_STORE_BYTES of ${machine.id} to ${formatSize(wanted)}: ${storeBytes === undefined ? "the store's size is unknown without a leader" : `the store holds ${storeBytes} bytes`}. Keep ${formatSize(Number(before[0]))} in the file for now.`,
       )
   }
 }

@@ -19,6 +19,7 @@ import {
   listsMember,
   longestLogFirst,
   recoveryChoices,
+  timeOfFounding,
   type WantedMachine,
 } from './survey.ts'
 
@@ -119,7 +120,7 @@ export function describeLosses(
       isRival || kept.last.index < after ? ' Earlier writes survive only if the chosen data has them.' : ''
     if (isRival || longestLogFirst(best, kept) < 0)
       lines.push(
-        `LOSES every write after entry ${after}: ${best.path} has ${describeData(best)} (entries after that point: ${Math.max(best.last.index - after, 0)}).${earlier}`,
+        `LOSES every write after entry ${after} of ${after === best.after ? timeOfFounding(best) : outcome.timestamp}. ${best.path} has ${describeData(best)} (later entries, with the nodes' own: ${Math.max(best.last.index - after, 0)}).${earlier}`,
       )
     const [first] = machines
       .flatMap(({ firstTry }) => (firstTry?.cluster === best.cluster ? [firstTry] : []))
@@ -136,7 +137,7 @@ export function describeLosses(
     ) ?? []
   if (absent.length > 0)
     lines.push(
-      `LOSES every write after entry ${kept.last.index} that reached only ${absent.map(({ id }) => id).join(' or ')}.`,
+      `LOSES every write after entry ${kept.last.index} that reached only ${absent.map(({ id }) => id).join(' or ')}, if there are any.`,
     )
   return [...lines, ...refusals.map((refusal) => `Not used: ${refusal}`)].filter((line) => line !== '')
 }

@@ -1,5 +1,6 @@
 // Joins the file with the reports, and refuses machines on which no command may work.
 
+import { timeOfBeginning } from '../../../server/founding/beginning.ts'
 import type { EntryId } from '../../../server/raft/entry.ts'
 import type { ClusterFile, ListedMachine } from '../file.ts'
 import type { NodeData, RunningNode, ServiceReport, Sightings } from '../observe/report.ts'
@@ -111,6 +112,10 @@ export function dataCopies(machines: readonly SeenMachine[]): readonly DataCopy[
 /** The longest log of each cluster. */
 export function bestCopies(copies: readonly DataCopy[]): readonly DataCopy[] {
   return copies.filter((copy) => copies.find(({ cluster }) => cluster === copy.cluster) === copy)
+}
+
+export function timeOfFounding({ after }: NodeData): string {
+  return new Date(timeOfBeginning({ index: after, term: 0 })).toISOString()
 }
 
 export function describeData({ cluster, last, timestamp }: NodeData): string {

@@ -75,7 +75,11 @@ export async function trySource(
     await plan.close()
     if (plan.backup.verified.cluster !== crc32(settings.CLUSTER ?? 'default'))
       return { refusal: named(`${plan.backup.path} is not from the cluster ${settings.CLUSTER}. Give another backup.`) }
-    return outcome(plan.last, [describePlan(plan), ...(settings.APP_URL && !plan.hasState ? [lackOfState] : [])])
+    // The planner knows all machines, and says what their current files would lose.
+    return outcome(plan.last, [
+      describePlan({ ...plan, losesCurrent: false }),
+      ...(settings.APP_URL && !plan.hasState ? [lackOfState] : []),
+    ])
   } catch (error) {
     const { exitCode, message } = failureReportOf(error, nowhere)
     if (exitCode === exitCodes.software) throw error

@@ -1,6 +1,7 @@
 // Gives a machine its package, settings and secrets, with the installer of that package.
 
 import { mkdtempSync, rmSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { markJoinOnly } from '../../../server/recovery/replace-files.ts'
 import { giveToOwner, nodeDisk } from '../../../server/storage/disk/node-disk.ts'
@@ -13,11 +14,13 @@ import type { MachineSetup, SetUpAction } from '../plan/plan.ts'
 import {
   afterBackupFile,
   createDataDirectory,
+  dataDirectoryOf,
   debHome,
   runTool,
   type ServiceLayout,
   savedSettings,
   saveText,
+  unitDirectory,
 } from '../service.ts'
 import { startNode, stopUnit, untilSafeToStop } from './unit.ts'
 
@@ -26,6 +29,7 @@ export async function setUpMachine(service: ServiceLayout, action: SetUpAction, 
   const { package: deb, secrets } = setup
   await checkServiceSettings(setup.settings, { hasTokens: secrets.tokens.length > 0 || secrets.singleToken !== null })
   await checkRuntimeOptions(setup.settings.NODE_OPTIONS)
+  await checkDataDirectory(service, setup)
   if (node === 'restart') await untilSafeToStop(service)
   saveText(service.managed, 'unfinished')
   if ((await installedDeb())?.build !== deb.build) await installDeb(`${uploads}/${deb.build}`)
@@ -57,6 +61,19 @@ export async function setUpMachine(service: ServiceLayout, action: SetUpAction, 
 async function hasComeUp(service: ServiceLayout): Promise<boolean> {
   const node = await withOwnNode(service, describeNode).catch(() => null)
   return node?.hasLeader === true && !node.hasExpiredCertificate
+}
+
+/** The service can write only into its own directory, unless a drop-in of the operator allows more. */
+async function checkDataDirectory(service: ServiceLayout, { settings }: MachineSetup): Promise<void> {
+  const directory = `${dataDirectoryOf(service, settings)}/`
+  if ([service.state, service.state.replace('/private', '')].some((own) => directory.startsWith(`${own}/`))) return
+  if (settings.DATA_DIR === savedSettings(service).DATA_DIR) return
+  const dropIns = ['raft-sidecar@.service', service.unit].map((unit) => `${unitDirectory}/${unit}.d`)
+  await runTool('grep', ['-Eqsr', '^(ReadWrite|Bind)Paths=', ...dropIns]).catch(() => {
+    throw new Error(
+      `The service cannot write to DATA_DIR. Leave it out, and mount the disk at ${dirname(service.state)}.`,
+    )
+  })
 }
 
 /** Node.js refuses to start with an option that it does not know. */

@@ -46,6 +46,16 @@ export async function turnOffNode(service: ServiceLayout): Promise<void> {
   for (const unit of [service.timer, service.unit]) await stopUnit(unit)
 }
 
+/** A copy that hangs must not keep the lock. So this returns early, and the next start joins the running one. */
+export async function runBackupUnit({ backupUnit: unit }: ServiceLayout): Promise<string | null> {
+  const exitCode = await runTool('sh', ['-c', 'timeout 20 systemctl start "$0"; echo $?', unit])
+  if (exitCode === '0') return null
+  if (exitCode === '124') return `The backup or its copy still runs. To end it, run there: systemctl stop ${unit}`
+  throw new Error(
+    `The node runs, but the backup or its copy has failed. To go on without copies, take afterBackup out of the file.\n${await lastWords(unit, 'info')}`,
+  )
+}
+
 /** Unlike the installer, this never restarts a node that knows no leader. */
 export async function untilSafeToStop(service: ServiceLayout): Promise<void> {
   const reason = await poll(30_000, () =>

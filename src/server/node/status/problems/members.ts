@@ -65,7 +65,7 @@ export function missingMembers({ members, leader }: NodeStatus, machines?: Named
   if (ids.length === 0) return []
   const isOne = ids.length === 1
   const what = `MEMBERS names ${some(ids)}, which ${isOne ? 'is not a member' : 'are not members'}. With only ${plural(members.length, 'member', 'members')}, the loss of one machine can stop the cluster and lose writes.`
-  const next = `Start ${isOne ? 'that node' : 'those nodes'}. If a node does not join, run \`raft-sidecar status\` there. If it is not needed, take it out of MEMBERS.`
+  const next = `Start ${isOne ? 'that node' : 'those nodes'} without the data of an earlier cluster, which could otherwise go on beside this one. If a node does not join, run \`raft-sidecar status\` there. If it is not needed, take it out of cluster.yaml or MEMBERS.`
   return [warning('members-missing', what, next)]
 }
 
