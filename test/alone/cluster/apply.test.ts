@@ -33,10 +33,12 @@ test('an upgrade takes a backup, continues where it has stopped, and spares a ma
   assert.equal((await succeeds(site)).changes, 'n3 restart')
 })
 
-test('a repeated --restart skips the nodes that it has restarted', async () => {
-  const site = await founded()
-  await site.run({ restart: true }, failingAt('n3 restart'))
-  assert.match((await succeeds(site, { restart: true })).changes, /^n3 restart, n1 restart, n1 end/)
+test('the next `apply` finishes a --restart, and skips the nodes that have restarted', async () => {
+  for (const restart of [true, false]) {
+    const site = await founded()
+    await site.run({ restart: true }, failingAt('n3 restart'))
+    assert.match((await succeeds(site, { restart })).changes, /^n3 restart, n1 restart, n1 end/)
+  }
 })
 
 test('a restart waits for the application only if it answered before', async () => {

@@ -68,6 +68,7 @@ test('a recovery continues the longest log, and a gone machine may return with i
   site.replace('n4')
   site.replace('n5')
   site.machine('n1').reboot()
+  assert.match(site.status(), /The data on n1 is from before.*cluster apply/)
   assert.match((await succeeds(site)).changes, /^n1 set-aside/)
 })
 
@@ -78,4 +79,20 @@ test('a needless recovery does not wait for a node that was removed', async () =
   site.machine('n3').reboot()
   site.draft.entry('n3').isRemoved = false
   assert.deepEqual((await succeeds(site, recover)).steps, [])
+})
+
+test('without a majority, the status advises a plain recovery before it lists what an undo would bring back', async () => {
+  const site = await founded()
+  await succeeds(site, restore)
+  assert.doesNotMatch(site.status(), /--gone|missing machines/)
+  for (const id of ['n1', 'n2']) site.giveUp(id)
+  assert.match(site.status(), /NO WRITES.*cluster recover --gone n1,n2\n.*Only to UNDO.*--from n3\/old-/s)
+})
+
+test('`apply` does not advise releasing the nodes once a restore has emptied some', async () => {
+  const site = await founded()
+  await site.run(restore, failingAt('set-aside'))
+  await refuses(site, /--release/)
+  await site.run(restore, failingAt('begin'))
+  await refuses(site, /finish it first/)
 })

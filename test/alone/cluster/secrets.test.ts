@@ -61,3 +61,15 @@ test('a machine cannot join without a certificate while the members accept nothi
   site.add()
   await refuses(site, /Cannot add n4 without a certificate/)
 })
+
+test('a node that starts with the old secret during a rotation restarts before that secret is dropped', async () => {
+  const site = await founded()
+  site.machine('n3').stop()
+  const betweenStages = () => {
+    site.machine('n3').start()
+    site.world.elect()
+  }
+  const { end, steps } = await site.run({ rotate: 'secret' }, { betweenStages })
+  assert.equal(end, 'done')
+  assert.equal(steps.filter((step) => step === 'n3 restart').length, 2)
+})

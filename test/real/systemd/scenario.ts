@@ -9,7 +9,7 @@ import { checkDisks } from './groups/disks.ts'
 import { checkFaults } from './groups/faults.ts'
 import { checkLostMachines, checkLostMajority, checkRestores } from './groups/going-back.ts'
 import { checkInstallerGoesBack, checkInstallerSecrets } from './groups/installer.ts'
-import { checkInstall, checkSecondService, checkUpgrade } from './groups/installing.ts'
+import { checkFailingSteps, checkInstall, checkSecondService, checkUpgrade } from './groups/installing.ts'
 import { interruptions } from './groups/interruptions.ts'
 import { checkSignedListener } from './groups/listener.ts'
 import { checkCopies, checkEmptyDisks, checkLostData } from './groups/lost-data.ts'
@@ -25,6 +25,7 @@ import { type Group, type Machines, World } from './world.ts'
 
 const groups: Readonly<Record<string, Group>> = {
   'Install and change settings': checkInstall,
+  'Steps that fail': checkFailingSteps,
   'A second service': checkSecondService,
   'Upgrade and remove': checkUpgrade,
   'Stops, hangs and a power failure': checkFaults,

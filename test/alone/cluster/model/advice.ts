@@ -91,7 +91,8 @@ function followAdvice(
   else if (says('give them the same') && names.some((id) => !site.machine(id).isEnabled || !site.machine(id).data)) {
     for (const id of names) site.machine(id).secrets = site.machine(String(names[0])).secrets
   } else if (says('is held by')) {
-    if (random.chance(0.5)) return JSON.parse(String(all(/held by `(.*?)`/g)[0]))
+    if (!says('--release') && random.chance(0.5)) return { verb: 'recover', gone }
+    if (!says('--release') || random.chance(0.5)) return JSON.parse(String(all(/held by `(.*?)`/g)[0]))
     for (const machine of world.machines.filter(({ hold }) => hold)) {
       machine.hold = null
       machine.start()
@@ -112,6 +113,8 @@ function followAdvice(
     return { verb: 'restore', backup: String(world.copies.length - 1) }
   } else if (says('cluster restore ') && world.copies.length > 0) return { verb: 'restore', backup: '0', gone }
   else if (/No machine (can|has a backup)|readable data/.test(message)) return {}
+  else if (says('The application does not answer'))
+    for (const machine of world.machines.filter((each) => each.isApplicationDeployed)) machine.restartApplication()
   else if (says('Check the network')) for (const { id } of draft.wanted) site.machine(id).stop()
   else assert(says('run the same command again'), 'a refusal has no advice that fits')
   return command

@@ -45,6 +45,7 @@ export class Machine {
   leader: Machine | null = null
   wasRemoved = false
   hold: string | null = null
+  isApplicationDeployed = false
   awaited: ServiceReport['awaited'] = null
   isRestarted = false
 
@@ -90,12 +91,13 @@ export class Machine {
   restartApplication(): void {
     if (!this.isOn || (!this.isEnabled && this.handedToken === null)) return
     this.application = { token: this.handedToken ?? 'no-token-is-installed', secrets: this.secrets.app }
+    this.isApplicationDeployed = true
     this.start()
   }
 
   switchOff(): void {
     this.stop()
-    this.application = this.hold = this.awaited = null
+    this.application = this.hold = null
     this.isOn = this.isRestarted = this.wasRemoved = false
   }
 

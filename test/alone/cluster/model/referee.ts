@@ -29,18 +29,13 @@ export class Referee {
   /** Call this before a step, and its result after the step has succeeded. */
   watch(machine: Machine, action: MachineAction): () => void {
     const { machines, acknowledged } = this.#world
-    const { settings, leader } = machine
+    const { settings, leader, process } = machine
     const wasLockedOut = machine.locksApplicationOut()
     const restarts = action.type === 'set-up' && action.node !== 'keep'
     const peers = restarts && leader ? machines.filter((each) => each.leader && each.connectsTo(machine)) : []
-    // Empty nodes may found or join the cluster while the command still sets them up.
-    const wasEmpty = this.output.includes('EMPTY') || (restarts && action.isJoinOnly)
-    if (leader && !wasEmpty && (restarts || action.type === 'set-aside' || action.type === 'turn-off')) {
-      const isDown = (each: Machine) => each !== machine && each.isIn(leader.data)
-      // An application may have started the node since the command found it stopped.
-      assert(this.#unready.has(machine) || ![...this.#unready].some(isDown), 'a second voter stops')
-    }
+    const isAnotherDown = leader && [...this.#unready].some((each) => each !== machine && each.isIn(leader.data))
     return () => {
+      if (action.type !== 'hold') assert(!isAnotherDown || machine.process === process, 'a second voter stops')
       if (restarts) this.#unready.add(machine)
       if (action.type === 'wait') this.#unready.delete(machine)
       if (action.type === 'begin') this.#checkLosses(acknowledged)

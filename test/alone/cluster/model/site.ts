@@ -8,6 +8,7 @@ import { planApply } from '../../../../src/cli/cluster/plan/apply.ts'
 import { planGoingBack } from '../../../../src/cli/cluster/plan/going-back.ts'
 import { type CommandPlan, PlanRefusal, type PlanStep } from '../../../../src/cli/cluster/plan/plan.ts'
 import type { SecretWishes } from '../../../../src/cli/cluster/plan/secrets.ts'
+import { clusterStatus } from '../../../../src/cli/cluster/status.ts'
 import { CliFailure } from '../../../../src/cli/failure.ts'
 import { Draft } from './draft.ts'
 import type { Machine } from './machine.ts'
@@ -142,6 +143,13 @@ export class Site {
     const outcome = { ...ending, output: referee.output, steps }
     this.outcomes.push(outcome)
     return outcome
+  }
+
+  status(): string {
+    const machines = this.draft.machines.map(({ id, ssh, isRemoved = false }) => ({ id, ssh, isRemoved }))
+    const outline = { name: 'orders', machines, readPackage: assert.fail, readRest: assert.fail }
+    this.world.elect()
+    return String(clusterStatus(outline, this.#observe({ verb: 'recover' })).text)
   }
 
   #observe({ verb }: Command): Sightings {

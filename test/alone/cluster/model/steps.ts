@@ -117,7 +117,7 @@ function* setUp(world: World, machine: Machine, { setup, node, ...action }: SetU
   machine.isEnabled = true
 
   yield
-  if (node !== 'keep') {
+  if (node === 'restart' || (node === 'start' && !machine.leader)) {
     machine.stop()
     start(machine)
   }

@@ -264,6 +264,14 @@ function install(directory: string, ...given: readonly string[]) {
   return spawnSync('sh', ['-euc', run.join('\n'), script, ...given], { encoding: 'utf8', env })
 }
 
+it('--no-restart restarts nothing, and refuses to remove the tokens before any change', async (t) => {
+  const directory = await temporaryDirectory(t)
+  const { status, stdout } = install(directory, '--no-restart', 'API_TOKENS_FILE=')
+  assert.deepEqual([status, stdout], [1, 'check_disks\ncheck_settings\n'])
+  const restarts = (given: string) => /^restart$/m.test(install(directory, given).stdout)
+  assert.deepEqual(['--no-restart', 'ZONE=a'].map(restarts), [false, true])
+})
+
 it('only a new service saves its log unasked, and a choice stays until the next one', async (t) => {
   const directory = await temporaryDirectory(t)
   const after = (given: string) => {

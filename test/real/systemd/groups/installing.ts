@@ -67,6 +67,34 @@ export async function checkInstall(world: World): Promise<void> {
   })
 }
 
+export async function checkFailingSteps(world: World): Promise<void> {
+  const [n1] = world.machines
+  const { settings } = world.file
+  world.useOnly(n1)
+  await world.boot()
+  await world.step('A wrong DATA_DIR changes nothing', async () => {
+    world.file.settings = { DATA_DIR: '/srv/raft' }
+    await world.refuses('apply --new', /cannot write to DATA_DIR/)
+  })
+  await world.step('A node that does not start says why', async () => {
+    world.file.settings = { STATUS_LISTEN: '0.0.0.0:22' }
+    await assert.rejects(world.cluster('apply --new'), { stderr: /Failed on n1.*Cannot listen/s })
+    world.file.settings = settings
+    await world.cluster('apply --new')
+  })
+  await world.step('A copy that hangs does not keep the lock', async () => {
+    world.file.afterBackup = 'copy'
+    await world.paste("printf '#!/bin/sh\\nexec sleep 900\\n' >copy")
+    assert.match(String(await world.operator.interrupt('raft-sidecar cluster apply --yes', 2)), /take a backup/)
+    assert.match(await world.cluster('apply'), /Waiting for the lock.*Nothing to do/s)
+    await n1.sh('systemctl stop raft-sidecar-backup@orders')
+  })
+  await world.step('A copy that fails says why', async () => {
+    await world.paste("printf '#!/bin/sh\\necho no route; sleep 1; exit 1\\n' >copy")
+    await assert.rejects(world.cluster('apply'), { stderr: /^no route$/m })
+  })
+}
+
 export async function checkSecondService(world: World): Promise<void> {
   await world.install()
   await world.smoothStep('Add a second service, and turn it off', async () => {

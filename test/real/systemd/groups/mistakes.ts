@@ -42,6 +42,7 @@ export async function checkMistakes(world: World): Promise<void> {
   await machine.sh(`${install('first', 5000, 5001)} && raft-sidecar status --instance first --wait`)
 
   await refuses("printf '\\r\\n' | raft-sidecar-install first PEER_SECRET_FILE=-", /does not hold such a value/)
+  await refuses('raft-sidecar-install first --hold --help', /Give nothing after --hold/)
   await machine.sh('cmp /root/peer.secret /etc/raft-sidecar/first.secret')
   await machine.sh("NODE_OPTIONS='--require /missing.js' raft-sidecar-install first")
   // This is how needrestart reads its settings, and looks a service up.
