@@ -29,6 +29,7 @@ interface Link {
   /** The agent's program, as a word for the shell. */
   program?: string
   installedBuild?: string
+  old?: ServiceReport['old']
   /** The variables that size the heap for a restore or a recovery. */
   heap?: string
   readonly uploaded: Set<string>
@@ -87,11 +88,17 @@ export class RemoteMachines implements MachineAccess {
   }
 
   async observe(): Promise<Sightings> {
-    const look = (id: string): Promise<Sighting> =>
-      this.#ask<ServiceReport>(id, { type: 'report', ...this.#options.inspection }).then(
-        (report) => ({ report }),
-        (error: unknown) => ({ error: messageOf(error), answers: !(error instanceof LoginError) || error.answers }),
-      )
+    const look = async (id: string): Promise<Sighting> => {
+      try {
+        const link = this.#link(id)
+        const request = { type: 'report', ...this.#options.inspection, knownOld: link.old ?? [] } as const
+        const report = await this.#ask<ServiceReport>(id, request)
+        link.old = report.old
+        return { report }
+      } catch (error) {
+        return { error: messageOf(error), answers: !(error instanceof LoginError) || error.answers }
+      }
+    }
     return new Map(await Promise.all([...this.#links.keys()].map(async (id) => [id, await look(id)] as const)))
   }
 

@@ -38,10 +38,10 @@ export async function inspectFiles(directory: string, status: Status | null = nu
   }
 }
 
-export async function inspectOld(directory: string): Promise<ServiceReport['old']> {
+export async function inspectOld(directory: string, known: ServiceReport['old'] = []): Promise<ServiceReport['old']> {
   const found = []
   for (const name of (await oldDirectoriesIn(nodeDisk, directory).catch(unlessMissing)) ?? []) {
-    const { data } = await inspectFiles(`${directory}/${name}`)
+    const data = known.find((old) => old.name === name) ?? (await inspectFiles(`${directory}/${name}`)).data
     if (data !== null) found.push({ name, ...data })
   }
   return found

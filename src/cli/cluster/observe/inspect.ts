@@ -32,13 +32,15 @@ import { type MachineSecrets, type NodeData, reportVersion, type ServiceReport }
 export interface ReportOptions {
   /** Reading the old directories can take seconds each. A machine without data reads them in any case. */
   readonly readsOld: boolean
+  /** The old directories of this command's previous report. They never change, so they are not read again. */
+  readonly knownOld?: ServiceReport['old']
   /** Which machines to dial, besides the members in the data. Null dials none. */
   readonly dials: readonly { readonly id: string; readonly peerAddress: string }[] | null
 }
 
 export async function inspectMachine(
   service: ServiceLayout,
-  { readsOld, dials }: ReportOptions,
+  { readsOld, knownOld, dials }: ReportOptions,
 ): Promise<ServiceReport> {
   const [unit, timer, installed, applications, asked] = await Promise.all([
     unitProperties(service.unit),
@@ -90,7 +92,7 @@ export async function inspectMachine(
     node,
     diagnosis: status?.diagnosis ?? (hasFailed ? await lastWords(service.unit, 'err') : String(asked)),
     ...found,
-    old: readsOld || found.data === null ? await inspectOld(directory) : [],
+    old: readsOld || found.data === null ? await inspectOld(directory, knownOld) : [],
     backups: await backupsOf(service, found.data).catch(() => 'unknown' as const),
     listening: dials === null ? [] : await listeningAmong([...dials, ...(found.data?.members ?? [])]),
   }
