@@ -18,8 +18,9 @@ Commands:
   NAME [SETTING=VALUE ...]
       Install, change or start the service raft-sidecar@NAME, with hourly
       backups. A running node restarts only if its settings have changed. Wrong
-      settings are refused before any change. With --no-restart after NAME, the
-      node is neither started nor restarted.
+      settings are refused before any change.
+  NAME --no-restart [SETTING=VALUE ...]
+      The same, but the node is neither started nor restarted.
   NAME --backup-log=never|with-backups|every-minute
       Choose when the log is saved beside the backups, and copied with them. A
       new service has with-backups, and one from before release 0.10 has never.
