@@ -102,7 +102,7 @@ describe(`a cluster over ten years, with ${languages.map(({ name }) => name).joi
     const files = () => Promise.all(['ca.crt', 'n1.crt', 'n1.key'].map((name) => readFile(pathOf(name), 'utf8')))
     const earlier = await files()
     await rename(pathOf('ca.key'), pathOf('safe'))
-    await issueCertificates()
+    await assert.rejects(issueCertificates(), /Put ca.key into this directory first/)
     await rename(pathOf('safe'), pathOf('ca.key'))
     assert.deepEqual(await files(), earlier)
   })
