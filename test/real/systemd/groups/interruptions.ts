@@ -51,6 +51,8 @@ const operations: Readonly<Record<string, Operation>> = {
   // The majority is down, but has its data. The newest log has every acknowledged write, and that of n1 does not.
   recover: {
     async prepare(world) {
+      // With the note of the previous round, the command would count as a repeat, and only start the nodes.
+      await world.each('rm -f /var/lib/private/raft-sidecar/orders/made-by')
       await leaveFirstBehind(world)
       await world.machines[1].sh('systemctl stop raft-sidecar@orders')
       await until('writes to stop', async () => !(await world.status()).acceptsWrites)
@@ -88,7 +90,7 @@ async function killAfterEachStep(world: World, operation: Operation, aftermath: 
       console.log(`  ${lines.join(', ') || 'The command has no further step.'}`)
       isKilled = lines.length > 0
       step += lines.length
-      assert.ok(isKilled || step > 1, 'the command prints its steps')
+      assert.ok(isKilled || step > 12, 'the command has held, emptied, started and awaited all nodes')
       if (isKilled) {
         if (aftermath !== 'repeat') await reboot(world, aftermath, clusterId)
         await world.paste(command)
