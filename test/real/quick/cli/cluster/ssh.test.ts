@@ -80,7 +80,7 @@ describe('a session', { skip }, () => {
     await assert.rejects(SshSession.open('password', false), { message: /sudo without a password/, answers: true })
   })
 
-  it('holds the lock until it ends, and a second operator learns who holds it', async (t) => {
+  it('holds the lock until it ends, and a second command names the holder', async (t) => {
     await fakeSsh(t)
     const [first, second] = [await connect(t, ['a', 'b']), await connect(t, ['off', 'b'])]
     await first.machines.lock('first@laptop')
