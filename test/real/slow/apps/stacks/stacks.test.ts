@@ -4,7 +4,9 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { Readable } from 'node:stream'
+import { once } from 'node:events'
+import { request as plainRequest } from 'node:http'
+import { buffer } from 'node:stream/consumers'
 import { describe, it, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
 import { gunzipSync } from 'node:zlib'
@@ -62,8 +64,11 @@ async function checkHooks(site: Site, ...options: string[]): Promise<string[]> {
     .map((line) => line.replace(/^skipped +([\w-]+):.*/, '$1'))
 }
 
-/** Sends a snapshot, and returns the status of the response. */
-async function restore(site: Site, stack: Stack, body: string | Readable, more = {}): Promise<number> {
+/**
+ * Sends a snapshot, and returns the status of the response. The request leaves in one write, because Django answers
+ * and closes the connection without reading chunks. A later write would fail.
+ */
+async function restore(site: Site, stack: Stack, chunks: readonly string[], more = {}): Promise<number> {
   const now = new Date()
   const headers = {
     ...stack.headers,
@@ -73,8 +78,10 @@ async function restore(site: Site, stack: Stack, body: string | Readable, more =
     'webhook-timestamp': String(Math.floor(now.getTime() / 1000)),
     'webhook-signature': new Webhook(secret).sign('restore', now, '7'),
   }
-  const response = await request(`${site.webhookUrl}/snapshot`, { method: 'PUT', headers, body, reset: true })
-  await response.body.dump()
+  const sent = plainRequest(`${site.webhookUrl}/snapshot`, { method: 'PUT', headers, agent: false })
+  for (const chunk of chunks) sent.write(chunk)
+  const [response] = await once(sent.end(), 'response')
+  await buffer(response)
   return response.statusCode
 }
 
@@ -106,9 +113,9 @@ for (const stack of stacks) {
         // These two checks need a second instance, and the optional hook.
         assert.deepEqual(others, receiver === 'hooks' ? ['determinism', 'leadership'] : [])
         if (receiver === 'hooks') {
-          assert.equal(await restore(site, stack, '[]', { 'raft-length': '3' }), 400)
+          assert.equal(await restore(site, stack, ['[]'], { 'content-length': '2', 'raft-length': '3' }), 400)
           // Release 0.9 sends chunks and no length.
-          assert.equal(await restore(site, stack, Readable.from(['[', ']'])), stack.dropsChunks ? 400 : 204)
+          assert.equal(await restore(site, stack, ['[', ']']), stack.dropsChunks ? 400 : 204)
         }
 
         await startEmpty()
