@@ -39,6 +39,8 @@ export interface CliEnvironment {
    * Writes to standard output. Await the promise before the next write, so that the output does not fill the memory.
    */
   readonly stdout: Write
+  /** Whether standard output is a terminal. */
+  readonly isTerminal: boolean
   stderr(text: string): void
   /** If the output goes to a file, only this user can read the file afterwards. */
   makeOutputPrivate(): void
@@ -69,6 +71,7 @@ export function terminalEnvironment(askNodes: AskNodes): CliEnvironment {
   process.stderr.on('error', () => {})
   return {
     stdout: openOutput(),
+    isTerminal: process.stdout.isTTY === true,
     stderr: (text) => void process.stderr.write(text),
     makeOutputPrivate: () => {
       if (fstatSync(process.stdout.fd).isFile()) fchmodSync(process.stdout.fd, 0o600)

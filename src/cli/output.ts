@@ -5,7 +5,7 @@ import { fstatSync, writeSync } from 'node:fs'
 import { exitCodes, FatalError, hasCode, messageOf } from '../server/base/errors.ts'
 
 /** Returns a promise when the reader is slow. Throws FatalError when a file cannot hold the text. */
-export type Write = (text: string) => void | Promise<void>
+export type Write = (text: string | Uint8Array) => void | Promise<void>
 
 export function openOutput(): Write {
   const { stdout } = process

@@ -8,7 +8,7 @@ import { addCheckHooksCommand } from './check-hooks-program.ts'
 import { addClusterCommands } from './cluster/program.ts'
 import { addTokenCommands, showCaller } from './commands/access.ts'
 import { listActions } from './commands/audit.ts'
-import { defaultMaxAge, type SnapshotFlags, snapshot } from './commands/backup.ts'
+import { defaultMaxAge, pipeBackup, type SnapshotFlags, snapshot } from './commands/backup.ts'
 import { type CommandLogOptions, listCommands } from './commands/command-log.ts'
 import {
   deleteKeys,
@@ -410,7 +410,10 @@ After --accept, the results so far are no longer compared, and stopped instances
   program.commandsGroup('Backups and tools:').helpCommand(true)
 
   command('snapshot', 'take a snapshot on the node, or download one as a backup')
-    .argument('[file]', 'file for the backup; it is created only after every checksum and row is checked')
+    .argument(
+      '[file]',
+      'file for the backup; it is created only after every checksum and row is checked. - is standard output',
+    )
     .option('--force', 'replace the file if it exists')
     .option('--keep <count>', 'FILE is a directory: add a backup to it, and keep only this many', parseCount)
     .option(
@@ -447,9 +450,10 @@ After --accept, the results so far are no longer compared, and stopped instances
     )
     .addHelpText('after', operatingHelp.snapshot)
     .action(
-      call((client, file: string | undefined, options: SnapshotFlags & { readonly erase?: boolean }) =>
-        options.erase ? eraseCluster(client, file) : snapshot(client, file, options),
-      ),
+      call((client, file: string | undefined, options: SnapshotFlags & { readonly erase?: boolean }) => {
+        if (options.erase) return eraseCluster(client, file)
+        return file === '-' ? pipeBackup(client, options, environment) : snapshot(client, file, options)
+      }),
     )
 
   program
@@ -489,7 +493,10 @@ After --accept, the results so far are no longer compared, and stopped instances
     .description(
       'create the data directory of the first node of a new cluster from a backup, with the settings that run uses. Run it on one machine only: the other nodes join after `reset`',
     )
-    .argument('<file>', 'one backup, or a directory of backups, which is restored to the end of its log')
+    .argument(
+      '<file>',
+      'one backup, or a directory of backups, which is restored to the end of its log. - reads one backup from standard input',
+    )
     .option('--until <time|index>', "keep everything through this entry or time, such as '2030-01-01 13:59 +01:00'")
     .option('--listener-at <position>', 'the position saved in the dump that your listeners will load', parseAfter)
     .option('--log <old-data-dir>', 'for --until: the data directory of a stopped member; it is not changed')
@@ -504,6 +511,7 @@ After --accept, the results so far are no longer compared, and stopped instances
     .action(
       here(async () => {
         const { restore } = await import('./offline/restore.ts')
+        const { withPipedBackup } = await import('./offline/piped-backup.ts')
         return (
           file: string,
           {
@@ -517,19 +525,23 @@ After --accept, the results so far are no longer compared, and stopped instances
             keepAs,
             listenerAt,
           }: ClusterOptions,
-        ) =>
-          restore(environment.directoryConfig(instance), file, {
-            force,
-            paused,
-            until,
-            log,
-            listenerAt,
-            replace,
-            keepAs,
-            dryRun,
-            askNodes: environment.askNodes,
-            warn,
-          })
+        ) => {
+          const config = environment.directoryConfig(instance)
+          const run = (path: string) =>
+            restore(config, path, {
+              force,
+              paused,
+              until,
+              log,
+              listenerAt,
+              replace,
+              keepAs,
+              dryRun,
+              askNodes: environment.askNodes,
+              warn,
+            })
+          return file === '-' ? withPipedBackup(environment.stdin, run) : run(file)
+        }
       }),
     )
 

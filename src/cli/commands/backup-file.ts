@@ -49,7 +49,7 @@ export async function saveBackup(
 }
 
 /** Yields the backup. Throws at its end if a checksum does not match. */
-async function* withChecksums({ body, index, term }: Backup, path: string): AsyncGenerator<Uint8Array> {
+export async function* withChecksums({ body, index, term }: Backup, path: string): AsyncGenerator<Uint8Array> {
   const verifier = new SnapshotVerifier(null)
   try {
     for await (const bytes of body) {
@@ -63,7 +63,8 @@ async function* withChecksums({ body, index, term }: Backup, path: string): Asyn
     }
   } catch (error) {
     if (!(error instanceof SnapshotFileError)) throw error
-    const message = `Cannot save the snapshot as ${path}: ${error.message} Nothing was saved; try another node.`
+    const left = path === '-' ? 'The output is unusable' : 'Nothing was saved'
+    const message = `Cannot save the snapshot as ${path}: ${error.message} ${left}; try another node.`
     throw new InvalidSnapshotError(message, { cause: error })
   }
 }
@@ -95,8 +96,7 @@ async function inspect(path: string): Promise<Inspection> {
 
 /** Throws unless a backup may be saved at `path`: nothing is there, or `force` allows replacing the file. */
 export async function refuseExisting(path: string, force: boolean): Promise<void> {
-  // A backup cannot go to standard output, because its checksums are verified only at the end of the download.
-  if (path === '' || path === '-') throw usageError('A backup needs a file: give its name')
+  if (path === '') throw usageError('A backup needs a file: give its name')
   const found = await stat(path).catch(() => null)
   if (found === null || (force && found.isFile())) return
   const advice = found.isFile() ? 'give another name, or --force to replace it' : 'give the name of a file'

@@ -4,11 +4,12 @@
 import { existsSync } from 'node:fs'
 import { type Backup, type BackupReport, type Client, SidecarError, type Snapshot } from '../../js/client/client.ts'
 import { messageOf } from '../../server/base/errors.ts'
+import type { CliEnvironment } from '../environment.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { BackupDirectory } from './backup-directory.ts'
-import { type BackupTarget, cannotWrite, refuseExisting, saveBackup } from './backup-file.ts'
+import { type BackupTarget, cannotWrite, refuseExisting, saveBackup, withChecksums } from './backup-file.ts'
 
 export interface SnapshotFlags {
   readonly force?: boolean
@@ -53,6 +54,26 @@ export async function snapshot(client: Client, file: string | undefined, options
   const { backUpLogOnly, backUpWithLog } = await import('./backup-log.ts')
   const reportFailure = (failure: string) => report(client, { failure, ...regular })
   return await (options.logOnly ? backUpLogOnly : backUpWithLog)({ client, directory, backUp, reportFailure })
+}
+
+/** Runs `snapshot -`. The cluster learns of no backup, because this process cannot tell whether it reaches a disk. */
+export async function pipeBackup(
+  client: Client,
+  options: SnapshotFlags & { readonly json?: boolean },
+  environment: Pick<CliEnvironment, 'isTerminal' | 'makeOutputPrivate' | 'stderr' | 'stdout'>,
+): Promise<Printed> {
+  const { keep, maxAge, failed, copied, withLog, logOnly, json } = options
+  if ([keep, maxAge, failed, copied, withLog, logOnly, json].some((option) => option !== undefined))
+    throw usageError('A backup to standard output takes none of these options. Give the name of a file or a directory')
+  // A terminal changes the bytes, also if the engine of a container then passes them to a file.
+  if (environment.isTerminal)
+    throw usageError('Cannot write a backup to a terminal. Redirect the output, and give a container no TTY')
+  environment.makeOutputPrivate()
+  const backup = await client.openBackup()
+  for await (const bytes of withChecksums(backup, '-')) await environment.stdout(bytes)
+  const text = `Wrote a ${describe(backup)}. Check the saved file with \`raft-sidecar verify\`.`
+  environment.stderr(`${withWarning(text, backup)}\n`)
+  return backup.unconfirmedAfter === null ? {} : { exitCode: cliExitCodes.unknownOutcome }
 }
 
 interface Saving {

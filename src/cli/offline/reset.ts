@@ -4,6 +4,7 @@
 import { basename } from 'node:path'
 import { exitCodes, FatalError } from '../../server/base/errors.ts'
 import type { DirectoryConfig } from '../../server/config/config.ts'
+import { refuseNestedNode } from '../../server/recovery/nested-node.ts'
 import { contentsOfAll, type NodeFiles } from '../../server/recovery/old-contents.ts'
 import { oldDirectoriesIn } from '../../server/recovery/old-directories.ts'
 import { markJoinOnly, putBack, replaceFiles } from '../../server/recovery/replace-files.ts'
@@ -32,7 +33,7 @@ export function settingsOf(environment: CliEnvironment, instance: string | null)
 }
 
 /** Runs `raft-sidecar reset`: moves the node's files into a subdirectory, so that it joins its cluster as empty. */
-export function reset(
+export async function reset(
   { nodeId: name, dataDir, members, join }: DirectoryConfig,
   keepAs: string | undefined,
   warn: Warn,
@@ -41,7 +42,8 @@ export function reset(
     const message = `Cannot reset ${name}: it would not find its cluster. Nothing was changed. Set MEMBERS or JOIN.`
     throw new FatalError(exitCodes.configuration, message)
   }
-  return replacing(dataDir, { command: 'reset', keepAs, warn }, async (replacement) => {
+  await refuseNestedNode(nodeDisk, dataDir)
+  return await replacing(dataDir, { command: 'reset', keepAs, warn }, async (replacement) => {
     const { disk, oldName, oldDirectory } = replacement
     warn(`${name} will have only the data of the cluster that it joins. ${whatIsKept(replacement)}`)
     await replaceFiles(replacement, oldName, (path) => markJoinOnly(disk, path))
@@ -54,8 +56,13 @@ export function reset(
  * Runs `reset --undo`: puts back the files that a restore, recovery or reset has moved into the subdirectory `wanted`.
  * Null means the files from before the last such command.
  */
-export function undo({ nodeId: name, dataDir }: DirectoryConfig, wanted: string | null, warn: Warn): Promise<Printed> {
-  return replacing(dataDir, { command: 'reset', warn }, async (replacement) => {
+export async function undo(
+  { nodeId: name, dataDir }: DirectoryConfig,
+  wanted: string | null,
+  warn: Warn,
+): Promise<Printed> {
+  await refuseNestedNode(nodeDisk, dataDir)
+  return await replacing(dataDir, { command: 'reset', warn }, async (replacement) => {
     const { disk, oldName, oldDirectory } = replacement
     const choices = async () => {
       const names = await oldDirectoriesIn(disk, dataDir)

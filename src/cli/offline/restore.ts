@@ -1,12 +1,13 @@
 // `restore`: creates this node's data directory from a backup, with the settings of `run`.
 
 import { existsSync } from 'node:fs'
-import { basename } from 'node:path'
+import { basename, resolve } from 'node:path'
 import { crc32 } from '../../common/checksums.ts'
 import { exitCodes, FatalError } from '../../server/base/errors.ts'
 import { type DirectoryConfig, formatAddress } from '../../server/config/config.ts'
 import { latestOf } from '../../server/founding/beginning.ts'
 import type { EntryId } from '../../server/raft/entry.ts'
+import { refuseNestedNode } from '../../server/recovery/nested-node.ts'
 import { refuseUsed } from '../../server/recovery/new-directory.ts'
 import { considerOthers } from '../../server/recovery/others.ts'
 import { replacingName } from '../../server/storage/directory/judge-directory.ts'
@@ -41,6 +42,7 @@ export const lackOfState = 'This backup does not hold the state of the applicati
 export async function restore(config: DirectoryConfig, path: string, settings: RestoreSettings): Promise<Printed> {
   const { dataDir, nodeId: name, peerAddress } = config
   if (settings.keepAs !== undefined && !settings.replace) throw usageError('--keep-as needs --replace')
+  if (settings.replace) await refuseNestedNode(nodeDisk, dataDir, settings.log && resolve(settings.log))
   const run = async (replacement: Replacement | null) => {
     if (peerAddress === null) {
       const advice = 'set MEMBERS, or set PEER_LISTEN to the address where other nodes can dial this one'

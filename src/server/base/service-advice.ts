@@ -1,6 +1,6 @@
-// Adapts messages that advise `reset`, `restore` or `recover` for a node that runs as a systemd service. A shell lacks
-// the service's settings, so the advice names the installer's commands, which also stop and start the service.
+// Adapts the commands in advice to the place where the node runs: a service of systemd, or a container.
 
+/** A shell lacks the service's settings. The installer has them, and also stops and starts the service. */
 const installerForms: Readonly<Record<string, string>> = {
   'reset --undo': '--undo',
   reset: '--rejoin',
@@ -15,4 +15,32 @@ const command = /`raft-sidecar (reset --undo|reset|restore|recover)(?=`| --)/g
 export function forService(advice: string, service: string | null): string {
   if (service === null) return advice
   return advice.replace(command, (_, plain: string) => `\`raft-sidecar-install ${service} ${installerForms[plain]}`)
+}
+
+export type ContainerEngine = 'kubernetes' | 'docker'
+
+/** The backups have the names from scripts/containers. */
+const containerForms: Readonly<Record<string, Readonly<Record<ContainerEngine, string>>>> = {
+  "systemctl status 'raft-sidecar@*'": { kubernetes: 'kubectl get pods', docker: 'docker ps --all' },
+  "journalctl -u 'raft-sidecar@*'": { kubernetes: 'kubectl logs POD', docker: 'docker logs CONTAINER' },
+  'systemctl status raft-sidecar-backup@NAME': {
+    kubernetes: 'kubectl logs deployment/raft-sidecar-backup',
+    docker: 'docker compose logs backup',
+  },
+  'systemctl start raft-sidecar-backup@NAME': {
+    kubernetes: 'kubectl rollout restart deployment/raft-sidecar-backup',
+    docker: 'docker compose restart backup',
+  },
+}
+
+/** Rewrites the commands of systemd in `advice` as those of the engine, if the node runs in a container. */
+export function forContainer(advice: string, engine: ContainerEngine | null): string {
+  if (engine === null) return advice
+  return advice
+    .replace('`journalctl -k -n 20`', '`dmesg` on its host')
+    .replace(/`((?:system|journal)ctl .*?)(?: -p warning)?`(?: there)?/g, (all, plain: string) => {
+      const form = containerForms[plain]?.[engine]
+      return form === undefined ? all : `\`${form}\``
+    })
+    .replace(/On (?:its machine|their machines), run (?=`kubectl)/, 'Run ')
 }

@@ -1,7 +1,9 @@
-// Reads the variables that systemd sets for a service. They come only from the real environment, never from `.env`.
+// Reads the variables that systemd or a container engine sets. They come only from the real environment, never from
+// `.env`.
 
 import { existsSync, fstatSync } from 'node:fs'
 import { basename, join } from 'node:path'
+import type { ContainerEngine } from '../base/service-advice.ts'
 import type { Environment } from './environment.ts'
 import type { SettingProblems } from './problems.ts'
 
@@ -61,6 +63,12 @@ export function stateDirectory(env: Environment): string | null {
 /** The NAME of raft-sidecar@NAME, which systemd/raft-sidecar@.service shows in SETTINGS_FILE. Null for other nodes. */
 export function serviceName({ SETTINGS_FILE: path = '' }: Environment = process.env): string | null {
   return /^\/etc\/raft-sidecar\/([^/]+)\.env$/.exec(path)?.[1] ?? null
+}
+
+/** Null outside a container. Our image and Podman set the variable `container`. */
+export function containerEngine(env: Environment = process.env): ContainerEngine | null {
+  if (env.KUBERNETES_SERVICE_HOST) return 'kubernetes'
+  return env.container ? 'docker' : null
 }
 
 /** Reads the mark that raft-sidecar-backup-check@.service has left. Null when this machine has no backups. */

@@ -12,7 +12,7 @@ import { allowsInsecurePeers, type Config, formatAddress, loadConfig } from '../
 import { nodeOptions } from '../config/environment.ts'
 import { withReachableListeners } from '../config/own-name.ts'
 import { withPlaces } from '../config/problems.ts'
-import { serviceName } from '../config/service-manager.ts'
+import { containerEngine, serviceName } from '../config/service-manager.ts'
 import { readTokens } from '../config/tokens.ts'
 import type { Application } from '../delivery/application.ts'
 import { answerAsMember } from '../founding/member.ts'
@@ -27,6 +27,7 @@ import { systemClock } from '../node/wiring/system-clock.ts'
 import { spokenVersions } from '../peers/handshake/protocol-version.ts'
 import { TcpTransport } from '../peers/transport.ts'
 import { nodeName } from '../raft/configuration.ts'
+import { refuseRestoreInParent } from '../recovery/nested-node.ts'
 import { commandDigest } from '../storage/command-digest.ts'
 import { lockDirectory, readBootId } from '../storage/directory/directory-lock.ts'
 import { beginningOf, isFounded, type WantedIdentity } from '../storage/directory/open-directory.ts'
@@ -162,6 +163,7 @@ async function assemble(
   const unlock = await lockDirectory(config.dataDir, onFatal)
   try {
     const isNew = !(await isFounded(nodeDisk, config.dataDir))
+    if (isNew) await refuseRestoreInParent(nodeDisk, config.dataDir)
     const credentials = await openCredentials(config, logger)
     const { apiTokensFile } = config
     const tokens = apiTokensFile === null ? [] : readTokens(apiTokensFile)
@@ -194,7 +196,7 @@ async function assemble(
     const tokenFile: TokenFile | null =
       apiTokensFile === null ? null : new TokenFile(apiTokensFile, tokens, (all) => api.renewTokens(all), logger)
     const apiUsage = () => api.usage()
-    const ownPlace = { machines: machinesOf(config, identity), service: serviceName() }
+    const ownPlace = { machines: machinesOf(config, identity), service: serviceName(), engine: containerEngine() }
     const diagnosisSettings = {
       appUrl,
       hasAppHeaders: Object.keys(config.appHeaders).length > 0,

@@ -25,6 +25,7 @@ export async function runAt(
     stderr: (text) => {
       stderr += text
     },
+    isTerminal: false,
     confirm: null,
     makeOutputPrivate: () => {},
     clientConfig: () => ({ api, apiToken: null }),

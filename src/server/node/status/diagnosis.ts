@@ -2,7 +2,7 @@
 // the dashboard all show these problems, so they never contradict each other.
 
 import { problemNames } from '../../../common/problem-names.ts'
-import { forService } from '../../base/service-advice.ts'
+import { type ContainerEngine, forContainer, forService } from '../../base/service-advice.ts'
 import type { NodeStatus } from '../contract.ts'
 import { type BrokenParts, unguarded, type WatchingPart } from '../shared/broken-parts.ts'
 import { openGap } from '../shared/listener-delays.ts'
@@ -53,6 +53,7 @@ export interface DiagnosisSettings {
   readonly machines?: NamedMachines
   /** The NAME of raft-sidecar@NAME, if the node runs as that service. */
   readonly service?: string | null
+  readonly engine?: ContainerEngine | null
   /** Catches errors in the code that finds problems. Default: `unguarded`, which rethrows them. */
   readonly brokenParts?: BrokenParts
 }
@@ -99,12 +100,16 @@ function keyOf({ name, member }: Problem): string {
 
 /** Returns all problems that the status shows, the worst first. */
 export function findProblems(status: NodeStatus, settings: DiagnosisSettings): readonly FoundProblem[] {
-  const { brokenParts = unguarded, service = null } = settings
+  const { brokenParts = unguarded, service = null, engine = null } = settings
   const found = brokenParts.run('status', () => collectProblems(status, settings, brokenParts)) ?? []
   const all = [...found, ...ownBrokenParts(status, brokenParts.names)].sort((a, b) => rankOf(a) - rankOf(b))
   return all.map((problem) => {
     const { what, next } = problem
-    return { ...problem, what: forService(what, service), next: next && forService(next, service) }
+    return {
+      ...problem,
+      what: forService(what, service),
+      next: next && forContainer(forService(next, service), engine),
+    }
   })
 }
 

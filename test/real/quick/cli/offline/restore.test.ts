@@ -1,12 +1,17 @@
 // `restore` creates a data directory from a backup and the settings of `run`, or changes nothing.
 
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
+import { promisify } from 'node:util'
+import { sidecarProgram } from '../../../../../scripts/build/compile.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { loadDirectoryConfig } from '../../../../../src/server/config/config.ts'
+import { refuseRestoreInParent } from '../../../../../src/server/recovery/nested-node.ts'
 import type { Asked } from '../../../../../src/server/recovery/others.ts'
 import { lockDirectory } from '../../../../../src/server/storage/directory/directory-lock.ts'
 import { nodeDisk } from '../../../../../src/server/storage/disk/node-disk.ts'
@@ -269,4 +274,59 @@ test('a restore on an empty machine runs only once with each --keep-as, although
 test('verify names the command that checks a directory', async (t) => {
   const { file } = await machine(t)
   assert.match((await runAt('', ['verify', join(file, '..')])).stderr, /restore DIR --dry-run/)
+})
+
+function runIn(dataDir: string, args: readonly string[], stdin = Readable.from([])): Promise<Outcome> {
+  const env = { NODE_ID: 'n1', CLUSTER: 'orders', MEMBERS: members, DATA_DIR: dataDir }
+  return runAt('', args, { directoryConfig: () => loadDirectoryConfig(env, dataDir), stdin })
+}
+
+test('`restore -` reads a backup from standard input, and refuses one that is cut short', async (t) => {
+  const { dataDir } = await machine(t)
+  for (const bytes of [Buffer.alloc(0), backup.bytes.subarray(0, -1)])
+    assert.equal((await runIn(dataDir, ['restore', '-'], Readable.from([bytes]))).exitCode, 65)
+  const { stdout } = await runIn(dataDir, ['restore', '-'], Readable.from([backup.bytes]))
+  assert.match(stdout, /^Restored .* with the state at entry 40 of term 7/)
+})
+
+for (const [level, used, given] of [
+  ['above', 'node', ''],
+  ['below', '', 'node'],
+] as const) {
+  test(`\`restore\` and \`reset\` refuse the directory ${level} that of the node`, async (t) => {
+    const { file, dataDir: volume } = await machine(t)
+    const [right, wrong] = [join(volume, used), join(volume, given)]
+    await runIn(right, ['restore', file])
+    await (await opened(right)).storage.close()
+    const before = await readdir(volume, { recursive: true })
+    const restore = ['restore', file, '--replace']
+    for (const args of [restore, [...restore, '--dry-run'], ['reset'], ['reset', '--undo']]) {
+      const { exitCode, stderr } = await runIn(wrong, args)
+      assert.deepEqual([exitCode, stderr.includes(`Set DATA_DIR=${right},`)], [78, true], stderr)
+    }
+    assert.deepEqual(await readdir(volume, { recursive: true }), before)
+  })
+}
+
+test('a node does not begin empty below a restore, and both commands of its advice work', async (t) => {
+  for (const command of ['restore', 'reset']) {
+    const { file, dataDir: volume } = await machine(t)
+    const own = join(volume, 'node')
+    await runIn(volume, ['restore', file])
+    const env = { NODE_ID: 'n1', MEMBERS: 'n1=127.0.0.1:1', DATA_DIR: own }
+    const start = promisify(execFile)(process.execPath, [sidecarProgram, 'run'], { env, cwd: volume, signal: t.signal })
+    await assert.rejects(start, { code: 78, stdout: /a backup was restored into/ })
+    assert.equal((await runIn(own, command === 'reset' ? ['reset'] : ['restore', file, '--replace'])).exitCode, 0)
+    if (command === 'reset') await refuseRestoreInParent(nodeDisk, own)
+    assert.equal((await runIn(volume, ['restore', file, '--replace'])).exitCode, 78)
+  }
+})
+
+test('a copy inside the directory of a node does not prevent a reset, or a second one', async (t) => {
+  const { file, dataDir } = await machine(t)
+  for (const path of [dataDir, join(dataDir, 'copy')]) {
+    await runIn(path, ['restore', file])
+    await (await opened(path)).storage.close()
+  }
+  for (const _ of [1, 2]) assert.equal((await runIn(dataDir, ['reset'])).exitCode, 0)
 })

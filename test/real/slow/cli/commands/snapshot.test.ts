@@ -264,3 +264,19 @@ test('a backup with a high index from an abandoned history neither outlives nor 
   await backups.keepNewest(2)
   assert.deepEqual(await readdir(directory), [later])
 })
+
+test('`snapshot -` prints only the backup, and fails if that is unconfirmed, damaged or goes to a terminal', async (t) => {
+  const { port, backup, node } = await start(t)
+  async function pipe(sent: FakeBackup, isTerminal = false, ...options: string[]) {
+    node.onBackup = async () => sent
+    const parts: Buffer[] = []
+    const stdout = (part: string | Uint8Array) => void parts.push(Buffer.from(part))
+    const { exitCode } = await runAt(`http://127.0.0.1:${port}`, ['snapshot', '-', ...options], { stdout, isTerminal })
+    return [exitCode, Buffer.concat(parts).equals(backup.bytes)]
+  }
+  assert.deepEqual(await pipe(backup, true), [2, false])
+  assert.deepEqual(await pipe(backup, false, '--keep', '3'), [2, false])
+  assert.deepEqual(await pipe(backup), [0, true])
+  assert.deepEqual(await pipe(unconfirmed(backup.bytes)), [3, true])
+  assert.deepEqual(await pipe(new FakeBackup(Buffer.from(backup.bytes).fill('?', 5000, 5010))), [65, false])
+})

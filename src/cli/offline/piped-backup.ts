@@ -1,0 +1,25 @@
+// `restore -`: saves standard input as a temporary file, because a restore reads its backup several times.
+
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { exitCodes, FatalError, messageOf } from '../../server/base/errors.ts'
+
+export async function withPipedBackup<T>(
+  input: AsyncIterable<Uint8Array>,
+  use: (path: string) => Promise<T>,
+): Promise<T> {
+  const refuse = (cause: unknown): never => {
+    const advice = 'Set TMPDIR to a writable directory with room for it'
+    const message = `Cannot save the backup from standard input: ${messageOf(cause)}. Nothing was changed. ${advice}.`
+    throw new FatalError(exitCodes.ioError, message, { cause })
+  }
+  const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-')).catch(refuse)
+  try {
+    const path = join(directory, 'standard-input')
+    await writeFile(path, input).catch(refuse)
+    return await use(path)
+  } finally {
+    await rm(directory, { recursive: true })
+  }
+}
