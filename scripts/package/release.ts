@@ -3,10 +3,11 @@
 
 import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { promisify } from 'node:util'
+import { version } from '../../src/common/package.ts'
 import { project } from '../build/compile.ts'
 
 export interface Runtime {
@@ -50,6 +51,16 @@ export async function commitTime(): Promise<number> {
   const text = process.env.SOURCE_DATE_EPOCH ?? (await run(['git', 'log', '-1', '--format=%ct']).catch(() => ''))
   if (/^\d+\n?$/.test(text)) return Number(text)
   throw new PackagingError('Cannot date the files: build in a clone, or set SOURCE_DATE_EPOCH to a number of seconds.')
+}
+
+/** Deletes the files of earlier builds, except those of this version for the other processor. */
+export async function clearDirectory({ directory, runtime }: Release): Promise<void> {
+  await mkdir(directory, { recursive: true })
+  for (const name of await readdir(directory)) {
+    const [, ofFile, architecture] = /^raft-sidecar[-_](.+)(?:_|-linux-)(\w+)\.(?:deb|tar)/.exec(name) ?? []
+    if (ofFile !== version || architecture === runtime.architecture)
+      await rm(join(directory, name), { recursive: true })
+  }
 }
 
 export async function inScratchDirectory(work: (directory: string) => Promise<unknown>): Promise<void> {

@@ -10,7 +10,7 @@ import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { writeArchive } from '../../../../scripts/package/archive.ts'
 import { writeDeb } from '../../../../scripts/package/deb.ts'
-import { writeChecksum } from '../../../../scripts/package/release.ts'
+import { clearDirectory, writeChecksum } from '../../../../scripts/package/release.ts'
 import { inspectRuntime } from '../../../../scripts/package/runtime.ts'
 import { deadLinksIn } from './dead-links.ts'
 
@@ -26,32 +26,32 @@ describe('the files of a release', { skip: missing !== undefined && `needs ${mis
   })
   after(() => rm(directory, { recursive: true }))
 
-  /** Compiles a program that says what Node.js would say about itself. */
-  async function fakeNode(name: string, facts: string, linkerOptions = ''): Promise<string> {
+  /** Compiles a program with the text by which Node.js names itself, and marks it as one for arm64. It cannot run. */
+  async function fakeNode(name: string, release: string, linkerOptions = ''): Promise<string> {
     await mkdir(join(directory, name, 'bin'), { recursive: true })
     await writeFile(join(directory, name, 'LICENSE'), licence)
-    const source = `int puts(const char *); int main() { puts("node,${facts}"); }`
+    const source = `int puts(const char *); int main() { puts("node.js/v${release}"); }`
     await sh(`echo '${source}' | gcc -x c - -o ${name}/bin/node ${linkerOptions}`)
+    await sh(`printf '\\267' | dd of=${name}/bin/node bs=1 seek=18 conv=notrunc`)
     return join(directory, name, 'bin/node')
   }
 
   it('the build refuses a runtime that the packages cannot use, and says why', async () => {
     const refuses = (path: string, reason: RegExp) => assert.rejects(inspectRuntime(path), reason)
     await refuses(join(directory, 'nothing'), /there is no such file/)
-    await refuses('/bin/true', /it is not a Node.js that runs on this machine/)
-    await refuses(await fakeNode('old', '20.18.0,linux,x64'), /is Node.js 20.18.0, and raft-sidecar needs 20.18.1/)
-    await refuses(await fakeNode('mac', '24.0.0,darwin,arm64'), /it is for darwin on arm64/)
-    await refuses(
-      await fakeNode('needy', '26.0.0,linux,x64', '-Wl,--no-as-needed -latomic'),
-      /needs libatomic.so.1, and/,
-    )
-    const bare = await fakeNode('bare', '24.0.0,linux,x64')
+    await refuses('/bin/true', /it is not Node.js/)
+    await refuses(await fakeNode('old', '20.18.0'), /is Node.js 20.18.0, and raft-sidecar needs 20.18.1/)
+    await sh(`printf '\\317\\372\\355\\376 node.js/v24.0.0 for macOS' >mac; head -c 2000 old/bin/node >cut; : >empty`)
+    for (const name of ['mac', 'cut', 'empty']) await refuses(join(directory, name), /it is not a program for Linux/)
+    await refuses(await fakeNode('static', '24.0.0', '-static'), /it does not use glibc/)
+    await refuses(await fakeNode('needy', '26.0.0', '-Wl,--no-as-needed -latomic'), /needs libatomic.so.1, and/)
+    const bare = await fakeNode('bare', '24.0.0')
     await sh('rm bare/LICENSE')
     await refuses(bare, /its licence is not at .*bare\/LICENSE/)
   })
 
   it('two builds give the same bytes, whatever the umask is', async () => {
-    const runtime = await inspectRuntime(await fakeNode('good', '24.1.0,linux,arm64'))
+    const runtime = await inspectRuntime(await fakeNode('good', '24.1.0'))
     for (const [name, umask] of Object.entries({ first: 0o022, second: 0o077 })) {
       await mkdir(join(directory, name))
       const release = { runtime, directory: join(directory, name), timeS: 1_800_000_000, gzipLevel: 1 }
@@ -69,6 +69,16 @@ describe('the files of a release', { skip: missing !== undefined && `needs ${mis
     // Both builds may have run within one second.
     const lists = 'tar --utc -tvf first/*.tar.gz; dpkg-deb --fsys-tarfile first/*.deb | tar --utc -tv'
     assert.equal(await sh(`(${lists}) | awk '{ print $4, $5 }' | sort -u`), '2027-01-15 08:00')
+  })
+
+  it('a build keeps the packages of this version for the other processor, and no other files', async () => {
+    const runtime = await inspectRuntime(join(directory, 'good/bin/node'))
+    const release = { runtime, directory: join(directory, 'second'), timeS: 0, gzipLevel: 1 }
+    await sh('touch second/raft-sidecar{_0.1.0_arm64.deb,-0.1.0-linux-arm64.tar.gz,-0.1.0.tgz}')
+    await clearDirectory({ ...release, runtime: { ...runtime, architecture: 'amd64' } })
+    assert.equal(await sh('ls second'), await sh('ls first'))
+    await clearDirectory(release)
+    assert.equal(await sh('ls second'), '')
   })
 
   it('the deb needs only libc and libstdc++, and has no script that could restart a node at an upgrade', async () => {

@@ -4,10 +4,11 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'
-import { readdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { until } from '../../../../../scripts/harness/until.ts'
+import { type Deb, debFacts } from '../../../../../src/cli/cluster/deb.ts'
 import { RemoteMachines } from '../../../../../src/cli/cluster/remote.ts'
 import { SshSession, shellWord } from '../../../../../src/cli/cluster/ssh.ts'
 import { temporaryDirectory } from '../../../../tools/apps/temporary-directory.ts'
@@ -36,7 +37,7 @@ async function fakeSsh(t: TestContext): Promise<string> {
   return directory
 }
 
-async function connect(t: TestContext, hosts: readonly string[]) {
+async function connect(t: TestContext, hosts: readonly string[], packages: Map<string, Deb> | null = null) {
   const said: string[] = []
   const machines = new RemoteMachines({
     outline: {
@@ -45,7 +46,7 @@ async function connect(t: TestContext, hosts: readonly string[]) {
       readPackage: assert.fail,
       readRest: assert.fail,
     },
-    packages: null,
+    packages,
     inspection: { readsOld: false, dials: null },
     backup: null,
     hasTerminal: false,
@@ -94,5 +95,18 @@ describe('a session', { skip }, () => {
   it('notices that two entries name one machine', async (t) => {
     await fakeSsh(t)
     await assert.rejects((await connect(t, ['a', 'a'])).machines.lock('me'), /n1 and n2 are the same machine/)
+  })
+})
+
+const processor = spawnSync('dpkg', ['--print-architecture'], { encoding: 'utf8' }).stdout?.trim()
+
+it('a package for another processor is not uploaded', { skip: skip || (!processor && 'needs dpkg') }, async (t) => {
+  const directory = await fakeSsh(t)
+  mkdirSync(join(directory, 'a.run/systemd/system'), { recursive: true })
+  const deb = { ...debFacts('Architecture: s390x\nCluster-Version: 14', 'files'), path: '/missing/orders.deb' }
+  const { machines } = await connect(t, ['a'], new Map([['n1', deb]]))
+  assert.deepEqual((await machines.observe()).get('n1'), {
+    answers: true,
+    error: `Its processor is ${processor}, but orders.deb is for s390x. Name a \`package\` for ${processor}.`,
   })
 })
