@@ -15,6 +15,10 @@ spec:
           env:
             # The clients read their token from the file API_TOKEN in this directory.
             - { name: CREDENTIALS_DIRECTORY, value: /run/raft-sidecar }
+          # The Pod Security level `restricted` demands this of every container.
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: token, mountPath: /run/raft-sidecar, readOnly: true }
       volumes:

@@ -1,6 +1,47 @@
 # Three nodes in Kubernetes. Set `image`, and create the Secret raft-sidecar first. See docs/operate/containers.md.
 
-# Gives each Pod a stable name, such as raft-sidecar-0.raft-sidecar.
+# Each Pod gets an address that stays when the Pod is replaced. The name of a Pod itself keeps its old address for up
+# to 30 s, which is longer than a session lasts. The last two Services are for a cluster of five.
+apiVersion: v1
+kind: List
+items:
+  - apiVersion: v1
+    kind: Service
+    metadata: { name: raft-sidecar-0 }
+    spec:
+      selector: { statefulset.kubernetes.io/pod-name: raft-sidecar-0 }
+      publishNotReadyAddresses: true
+      ports: [{ name: peers, port: 4000 }, { name: api, port: 4001 }]
+  - apiVersion: v1
+    kind: Service
+    metadata: { name: raft-sidecar-1 }
+    spec:
+      selector: { statefulset.kubernetes.io/pod-name: raft-sidecar-1 }
+      publishNotReadyAddresses: true
+      ports: [{ name: peers, port: 4000 }, { name: api, port: 4001 }]
+  - apiVersion: v1
+    kind: Service
+    metadata: { name: raft-sidecar-2 }
+    spec:
+      selector: { statefulset.kubernetes.io/pod-name: raft-sidecar-2 }
+      publishNotReadyAddresses: true
+      ports: [{ name: peers, port: 4000 }, { name: api, port: 4001 }]
+  - apiVersion: v1
+    kind: Service
+    metadata: { name: raft-sidecar-3 }
+    spec:
+      selector: { statefulset.kubernetes.io/pod-name: raft-sidecar-3 }
+      publishNotReadyAddresses: true
+      ports: [{ name: peers, port: 4000 }, { name: api, port: 4001 }]
+  - apiVersion: v1
+    kind: Service
+    metadata: { name: raft-sidecar-4 }
+    spec:
+      selector: { statefulset.kubernetes.io/pod-name: raft-sidecar-4 }
+      publishNotReadyAddresses: true
+      ports: [{ name: peers, port: 4000 }, { name: api, port: 4001 }]
+---
+# Lists all Pods, for example for Prometheus.
 apiVersion: v1
 kind: Service
 metadata:
@@ -30,6 +71,7 @@ metadata:
   name: raft-sidecar
 spec:
   serviceName: raft-sidecar
+  # MEMBERS below must list each Pod.
   replicas: 3
   # A new cluster forms only when all its nodes run.
   podManagementPolicy: Parallel
@@ -60,17 +102,29 @@ spec:
       containers:
         - name: raft-sidecar
           image: registry.example.com/raft-sidecar:VERSION
+          # While restore.yaml is applied, a new Pod only waits. Commands in it then have the node's volume and settings.
+          command:
+            - sh
+            - -c
+            - |
+              [ -n "$HOLD_NODE" ] || exec raft-sidecar run
+              echo 'This node waits for a restore. To start it, delete the ConfigMap raft-sidecar-restore and this Pod.'
+              trap 'exit 0' TERM
+              sleep infinity & wait
           env:
             - name: NODE_ID
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
             - name: MEMBERS
-              value: raft-sidecar-0=raft-sidecar-0.raft-sidecar:4000,raft-sidecar-1=raft-sidecar-1.raft-sidecar:4000,raft-sidecar-2=raft-sidecar-2.raft-sidecar:4000
+              value: raft-sidecar-0=raft-sidecar-0:4000,raft-sidecar-1=raft-sidecar-1:4000,raft-sidecar-2=raft-sidecar-2:4000
             # The root of the volume belongs to root, and may hold lost+found.
             - name: DATA_DIR
               value: /data/node
             - name: API_LISTEN
               value: "[::]:4001"
+            - name: HOLD_NODE
+              valueFrom:
+                configMapKeyRef: { name: raft-sidecar-restore, key: HOLD_NODE, optional: true }
           # PEER_SECRET and API_TOKEN.
           envFrom:
             - secretRef: { name: raft-sidecar }
@@ -109,6 +163,10 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        # Holds the backups during a restore.
+        - { name: tmp, emptyDir: {} }
   # A node with a new, empty volume joins again after a minute, as long as the others have a majority.
   volumeClaimTemplates:
     - metadata:

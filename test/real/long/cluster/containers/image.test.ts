@@ -46,6 +46,13 @@ const alone = {
 }
 const hasIPv6 = existsSync('/proc/sys/net/ipv6')
 
+test('both Dockerfiles make the same image from the unpacked archive', () => {
+  const [fromArchive, fromSource] = ['Dockerfile', 'source.Dockerfile'].map(
+    (name) => /^RUN ln -s.*/ms.exec(readFileSync(join(project, 'scripts/containers', name), 'utf8'))?.[0] ?? name,
+  )
+  assert.equal(fromSource, fromArchive)
+})
+
 test('the image that Buildah builds from the Dockerfile runs a node', { skip: whyNoBuildah() }, async (t) => {
   const runtime = await inspectRuntime(process.execPath).catch((error: Error) => t.skip(error.message))
   if (runtime === undefined) return
@@ -90,6 +97,7 @@ test('the image that Buildah builds from the Dockerfile runs a node', { skip: wh
 
   // This is how Kubernetes hands over a new volume and a Secret.
   await create('data', 0, 0o2775)
+  await create('tmp', 0, 0o2777)
   const secret = await create('token', 0, 0o2755)
   const token = 'the-token-of-the-application'
   await writeFile(join(secret, 'API_TOKEN'), token)
