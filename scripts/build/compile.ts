@@ -28,6 +28,7 @@ const programs = [
   'test/alone/fuzz/main.ts',
   'test/sim/driver/bugs-main.ts',
   'test/sim/driver/main.ts',
+  'test/real/containers/main.ts',
   'test/real/systemd/main.ts',
   'test/real/systemd/machines/versioned-application.ts',
   'test/apps/task-queue/main.ts',

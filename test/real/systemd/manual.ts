@@ -42,7 +42,7 @@ export function earlierCommandsOf(commit: string, page: string, heading: string)
   return blocksOf(sectionsOf(text), heading, 'sh')
 }
 
-function sectionsOf(page: string): readonly string[] {
+export function sectionsOf(page: string): readonly string[] {
   return page.split(/^###? /m).slice(1)
 }
 
@@ -50,7 +50,7 @@ function headingOf(section: string): string {
   return section.slice(0, section.indexOf('\n'))
 }
 
-function blocksOf(all: readonly string[], heading: string, language: string): readonly string[] {
+export function blocksOf(all: readonly string[], heading: string, language: string): readonly string[] {
   const found = all.filter((section) => headingOf(section) === heading)
   assert.equal(found.length, 1, `exactly one section has the heading "${heading}"`)
   const blocks = [...String(found[0]).matchAll(/^```(\w+)\n(.*?)\n```$/gms)]

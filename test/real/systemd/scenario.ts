@@ -3,7 +3,6 @@
 import { join } from 'node:path'
 import { adoptFiveCommands, adoptRunbooks, moveFromNpm } from './groups/adoption.ts'
 import { checkCertificates, checkExpiry } from './groups/certificates.ts'
-import { checkCompose, checkStatefulSet } from './groups/containers.ts'
 import { checkDeployments } from './groups/deployments.ts'
 import { checkDisks } from './groups/disks.ts'
 import { checkFaults } from './groups/faults.ts'
@@ -53,8 +52,6 @@ const groups: Readonly<Record<string, Group>> = {
   'The installer: lost data disks': checkLostData,
   'The archive': checkArchive,
   'The npm package': checkNpm,
-  'Containers of Compose': checkCompose,
-  'Containers of the StatefulSet': checkStatefulSet,
 }
 
 export const titles = Object.keys(groups)
