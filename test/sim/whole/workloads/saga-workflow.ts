@@ -1,5 +1,6 @@
 // Random sagas: trees of parallel steps, waits and children, of which some fail. A `catch`, an `onFailure` job or the
-// operator then compensates. No forward effect may begin afterwards.
+// operator then compensates. No forward effect may begin afterwards. Some providers carry out a call and lose its
+// answer. So a `catch` follows the manual: it asks whether the order has shipped, and undoes every started call.
 //
 // A worker that has lost its job may not know yet, and no cluster can stop it. So an effect counts as late only if its
 // attempt began with or after that of the compensation. Tokens are log indexes, so they compare across queues.
@@ -19,6 +20,8 @@ interface Call {
   readonly flaw: 'none' | 'saved' | 'unsaved' | 'throw'
   /** The number of executions that fail in any case. */
   readonly busy: number
+  /** Whether the executions that fail take effect too. */
+  readonly losesAnswer?: boolean
   readonly ms: number
 }
 
@@ -28,6 +31,8 @@ export interface Saga {
   readonly id: string
   readonly shape: Shape
   readonly root: Part
+  /** The last step of a saga with a `catch`. It cannot be undone. */
+  readonly ship: Call
   /** What its `catch` does after the refund. Null: it has no `catch`. */
   readonly afterRefund: 'return' | 'sleep' | 'throw' | null
   readonly hasOnFailure: boolean
@@ -38,6 +43,10 @@ export interface Saga {
   compensatedBy: number
   /** An attempt from before the compensation has begun an effect after it. */
   hasOutdatedEffect: boolean
+  /** The token of the latest attempt that has begun. */
+  latestToken: number
+  /** For each call that has taken effect, whether only outdated attempts have made it. */
+  readonly effects: Map<string, { readonly isOutdated: boolean }>
   readonly executions: Map<string, number>
   /** For each step, the token of the first attempt that has seen it succeed. */
   readonly savedBy: Map<string, number>
@@ -53,12 +62,15 @@ export function drawSaga(id: string, random: Random): Saga {
     id,
     shape,
     root: drawTogether(random, shape, 'n'),
+    ship: { ...drawCall(random, shape, 'ship'), kind: 'step', flaw: random.pick(['none', 'saved', 'saved'] as const) },
     afterRefund: catches ? random.pick(['return', 'sleep', 'throw'] as const) : null,
     hasOnFailure,
     isFixed: false,
     faultyRelease: 'none',
     compensatedBy: Number.POSITIVE_INFINITY,
     hasOutdatedEffect: false,
+    latestToken: 0,
+    effects: new Map(),
     executions: new Map(),
     savedBy: new Map(),
     received: new Set(),
@@ -86,7 +98,15 @@ function drawCall(random: Random, shape: Shape, name: string): Call {
   const flaws: Call['flaw'][] =
     shape === 'own throw' ? ['throw'] : shape === 'onFailure' ? ['saved', 'unsaved'] : ['saved']
   const flaw = shape !== 'held' && random.chance(0.3) ? random.pick(flaws) : 'none'
-  return { name, kind: random.pick(kinds), flaw, busy: random.pick([0, 0, 1, 2]), ms: 100 + random.below(900) }
+  const losesAnswer = random.chance(0.5)
+  return {
+    name,
+    kind: random.pick(kinds),
+    flaw,
+    busy: random.pick([0, 0, 1, 2]),
+    losesAnswer,
+    ms: 100 + random.below(900),
+  }
 }
 
 export function messagesOf(part: Part): readonly Call[] {
@@ -109,6 +129,7 @@ export class SagaRun {
   readonly #saga: Saga
   readonly #token: number
   readonly #context: JobContext
+  readonly #started = new Set<string>()
 
   constructor(program: Program, saga: Saga, { token }: Job, context: JobContext) {
     this.#program = program
@@ -120,14 +141,28 @@ export class SagaRun {
   async ofSaga(): Promise<void> {
     const saga = this.#saga
     const { step, sleep, saved } = this.#context
+    saga.latestToken = Math.max(saga.latestToken, this.#token)
     if (saga.faultyRelease === 'running' || saved('new')) await step('new', () => {})
     try {
       await this.#run(saga.root)
+      if (saga.afterRefund !== null) await this.#call(saga.ship)
     } catch (error) {
       if (saga.afterRefund === null) throw error
-      await step('refund', () => compensate(saga, this.#token))
+      if (this.#started.has('ship') && (await step('has shipped', () => saga.effects.has('ship')))) return
+      await step('refund', () => this.#refund())
       if (saga.afterRefund === 'sleep') await sleep('survey', 2000)
       if (saga.afterRefund === 'throw') throw error
+    }
+  }
+
+  #refund(): void {
+    const saga = this.#saga
+    compensate(saga, this.#token)
+    for (const [name, { isOutdated }] of saga.effects) {
+      // The calls within a family are undone together with it.
+      if (name !== 'ship' && this.#started.has(name.split(' ')[0] as string)) continue
+      if (isOutdated || this.#token < saga.latestToken) saga.hasOutdatedEffect = true
+      else this.#program.violated('a refund leaves no effect', `${name} of ${saga.id} (${saga.shape}) stays done`)
     }
   }
 
@@ -164,6 +199,7 @@ export class SagaRun {
     const saga = this.#saga
     const { step, sleep, waitFor } = this.#context
     const { name, kind, ms } = call
+    this.#started.add(name)
     if (kind === 'sleep') await sleep(name, ms)
     else if (kind === 'message') {
       const value = await waitFor(name, { timeout: 3 * ms })
@@ -188,9 +224,9 @@ export class SagaRun {
     }
   }
 
-  async #effect({ name, flaw, busy }: Call): Promise<void> {
+  async #effect({ name, flaw, busy, losesAnswer }: Call): Promise<void> {
     const program = this.#program
-    const { id, shape, compensatedBy, executions, savedBy, isFixed } = this.#saga
+    const { id, shape, compensatedBy, executions, effects, latestToken, savedBy, isFixed } = this.#saga
     if (this.#token >= compensatedBy)
       program.violated('no effect follows its compensation', `it begins ${name} of ${id} (${shape})`)
     if (compensatedBy !== Number.POSITIVE_INFINITY) this.#saga.hasOutdatedEffect = true
@@ -198,9 +234,12 @@ export class SagaRun {
       program.violated('a saved step never runs again', `it runs ${name} of ${id} again`)
     const count = (executions.get(name) ?? 0) + 1
     executions.set(name, count)
+    const isBusy = count <= busy || (flaw === 'unsaved' && !isFixed)
+    const refuses = flaw === 'saved' && !isFixed
+    if (losesAnswer || !(isBusy || refuses))
+      effects.set(name, { isOutdated: this.#token < latestToken && effects.get(name)?.isOutdated !== false })
     await program.sleep(program.random.pick([0, 20, 200]))
-    if (count <= busy || (flaw === 'unsaved' && !isFixed)) throw new Mishap('the provider is busy')
-    if (flaw === 'saved' && !isFixed)
-      throw Object.assign(new JobError('the provider refuses', { retryIn: 'never' }), { stack: '' })
+    if (isBusy) throw new Mishap('the provider is busy')
+    if (refuses) throw Object.assign(new JobError('the provider refuses', { retryIn: 'never' }), { stack: '' })
   }
 }

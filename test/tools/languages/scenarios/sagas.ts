@@ -1,5 +1,6 @@
 // Random sagas with `together`. No forward effect may begin after the compensation, and every accepted message is
 // received or reported. All waits last an hour. Each round ends one for each order, so a seed decides their order.
+// Some providers carry out a call and lose its answer, so the `catch` undoes every call that its run has started.
 // The whole-stack simulator runs the same shapes in TypeScript.
 
 import assert from 'node:assert/strict'
@@ -20,6 +21,8 @@ interface Leaf {
   readonly fails?: 'final' | 'unsaved' | 'throw' | undefined
   /** The first try of a step fails. */
   readonly isBusy?: boolean
+  /** The tries that fail take effect too. */
+  readonly losesAnswer?: boolean
 }
 type Part = Leaf | { readonly kind: 'together' | 'sequence'; readonly parts: readonly Part[] }
 
@@ -35,7 +38,7 @@ const calls = ['step', 'step', 'step', 'child'] as const
 const waits = [...calls, 'sleep', 'message', 'message'] as const
 const ship: Leaf = { kind: 'step', name: 'ship', isBusy: true }
 const paid: Leaf = { kind: 'message', name: 'paid' }
-const invoice = (fails: Leaf['fails']): Leaf => ({ kind: 'step', name: 'invoice', fails })
+const invoice = (fails: Leaf['fails']): Leaf => ({ kind: 'step', name: 'invoice', fails, losesAnswer: true })
 const sequence = (...parts: Part[]): Part => ({ kind: 'sequence', parts })
 
 const shapes = {
@@ -55,6 +58,8 @@ const shapes = {
     depth: 2,
     known: [{ kind: 'family', name: 'pack' }, sequence(ship, invoice('unsaved'))],
   },
+  /** A last step that cannot be undone fails. Every second order has shipped nevertheless, so the `catch` asks. */
+  asks: { leaves: calls, failures: [], depth: 1, known: [invoice(undefined)] },
   /** A release forgets to raise its version, and the operator cancels the held jobs. */
   held: { leaves: waits, failures: [], depth: 2, known: [sequence(paid, ship)] },
 } satisfies Record<string, Shape>
@@ -65,7 +70,12 @@ interface Order {
   readonly root: Part
   /** Its messages are sent in this round, and a held order meets its new release. */
   readonly turn: number
+  readonly last: Leaf | null
   readonly effects: string[]
+  /** The calls that the latest run has started. */
+  readonly started: Set<string>
+  /** The effects that the refund has not undone. */
+  readonly kept: string[]
   readonly tried: Set<string>
   readonly accepted: Set<string>
   readonly received: Set<string>
@@ -82,7 +92,13 @@ function randomPart(random: Random, shape: Shape, name: string): Part {
   }
   const [kind, failure] = [random.pick(shape.leaves), shape.failures[random.integer(shape.failures.length)]]
   const canFail = failure === 'throw' || (kind !== 'sleep' && kind !== 'message')
-  return { kind, name, fails: canFail && random.chance(0.25) ? failure : undefined, isBusy: random.chance(0.4) }
+  return {
+    kind,
+    name,
+    fails: canFail && random.chance(0.25) ? failure : undefined,
+    isBusy: random.chance(0.4),
+    losesAnswer: random.chance(0.5),
+  }
 }
 
 function leavesOf(part: Part): Leaf[] {
@@ -106,7 +122,19 @@ class Shop {
         const root: Part = at === 0 ? { kind: 'together', parts: own.known } : randomPart(this.#random, own, 'n')
         const [id, turn] = [`${shape}-${at}`, at === 0 ? 0 : this.#random.integer(4)]
         const sets = { tried: new Set<string>(), accepted: new Set<string>(), received: new Set<string>() }
-        this.orders.set(id, { id, shape, root, turn, effects: [], ...sets, hasNewRelease: false })
+        const last: Leaf | null = shape === 'asks' ? { ...ship, fails: 'final', losesAnswer: at % 2 === 0 } : null
+        this.orders.set(id, {
+          id,
+          shape,
+          root,
+          turn,
+          last,
+          effects: [],
+          started: new Set(),
+          kept: [],
+          ...sets,
+          hasNewRelease: false,
+        })
       }
   }
 
@@ -195,8 +223,16 @@ class Shop {
     }
     if (order.hasNewRelease && (await this.#step(scope, order, { kind: 'step', name: 'added' })) !== true)
       return scope.end('rethrow')
-    const outcome = await this.#part(scope, order, order.root)
+    order.started.clear()
+    const outcome = await this.#part(scope, order, order.last ? sequence(order.root, order.last) : order.root)
     if (outcome === true || order.shape === 'dies') return end(scope, outcome)
+    if (order.last && order.started.has(order.last.name)) {
+      const question = scope.begin('step', { name: 'has-shipped' })
+      await this.#scene.driver.until('the question', () => question.scopes[0] ?? question.end)
+      question.scopes[0]?.end('return', { value: order.effects.includes(order.last.name) })
+      if (!(await succeeds(question.value()))) return end(scope, false)
+      if (await question.value()) return end(scope, true)
+    }
     // Like a careless handler, it also catches the errors of waits. The sleep gives stray branches a further run.
     end(scope, (await refund()) && (await succeeds(scope.call('sleep', { name: 'survey', duration: hour }))))
   }
@@ -216,6 +252,7 @@ class Shop {
 
   async #leaf(scope: Scope, order: Order, leaf: Leaf): Promise<boolean> {
     const { kind, name } = leaf
+    order.started.add(name)
     if (kind === 'step') return await this.#step(scope, order, leaf)
     if (kind === 'sleep') return await succeeds(scope.call('sleep', { name, duration: hour }))
     if (kind === 'message') {
@@ -226,17 +263,18 @@ class Shop {
     return await succeeds(scope.call('children', { name, jobs: [{ queue: this.#names.parts, data }] }))
   }
 
-  async #step(scope: Scope, order: Order, { name, fails, isBusy }: Leaf): Promise<boolean> {
+  async #step(scope: Scope, order: Order, { name, fails, isBusy, losesAnswer }: Leaf): Promise<boolean> {
     const step = scope.begin('step', fails === 'unsaved' ? { name } : { name, attempts: 2, minBackoff: hour })
     await this.#scene.driver.until(`the step ${name}`, () => step.scopes[0] ?? step.end)
     const [work] = step.scopes
     if (work === undefined) return await succeeds(step.value())
-    if (fails === 'unsaved' || (isBusy && !order.tried.has(name))) work.end('fail', { message: 'busy' })
+    if (name === 'REFUND' && order.shape !== 'dies')
+      order.kept.push(...order.effects.filter((effect) => effect !== 'added' && !order.started.has(effect)))
+    const mayRetry = fails === 'unsaved' || (isBusy && !order.tried.has(name))
+    if (losesAnswer || !(mayRetry || fails === 'final')) order.effects.push(name)
+    if (mayRetry) work.end('fail', { message: 'busy' })
     else if (fails === 'final') work.end('fail', { message: 'closed', retryIn: 'never' })
-    else {
-      order.effects.push(name)
-      work.end('return')
-    }
+    else work.end('return')
     order.tried.add(name)
     return await succeeds(step.value())
   }
@@ -267,10 +305,13 @@ export const sagas: Scenarios = {
     const shop = new Shop(s)
     const reported = await shop.run()
     for (const order of shop.orders.values()) {
-      const { id, effects, accepted, received, root } = order
+      const { id, effects, accepted, received, root, last, kept } = order
       const shown = `TEST_SEED=${testSeed}, order ${id}: ${JSON.stringify({ effects, root })}`
       const mustFail = id.endsWith('-0') || leavesOf(root).some(({ fails }) => fails !== undefined)
-      if (mustFail) assert.ok(isRefunded(order), `The order was not refunded. ${shown}`)
+      assert.deepEqual(kept, [], `An effect was not undone. ${shown}`)
+      if (last)
+        assert.deepEqual([effects.includes(last.name), isRefunded(order)], [last.losesAnswer, !last.losesAnswer], shown)
+      else if (mustFail) assert.ok(isRefunded(order), `The order was not refunded. ${shown}`)
       if (isRefunded(order))
         assert.equal(effects.indexOf('REFUND'), effects.length - 1, `An effect has followed the refund. ${shown}`)
       for (const name of accepted)
