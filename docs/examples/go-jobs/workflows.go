@@ -25,7 +25,7 @@ func onboard(ctx context.Context, job *raftsidecar.Job[Mail]) (string, error) {
 	return account, nil
 }
 
-// fulfil waits for the payment. It then tries five times to ship, and refunds if that has failed.
+// fulfil waits for the payment, and tries five times to ship. If that fails, it asks the carrier before it refunds.
 func fulfil(ctx context.Context, job *raftsidecar.Job[string]) (string, error) {
 	cents, received, err := raftsidecar.WaitFor[int](ctx, "paid", 72*time.Hour)
 	if err != nil || !received {
@@ -33,6 +33,9 @@ func fulfil(ctx context.Context, job *raftsidecar.Job[string]) (string, error) {
 	}
 	parcel, err := raftsidecar.StepWith(ctx, "ship", raftsidecar.StepOptions{Attempts: 5}, ship)
 	if failure := (*raftsidecar.StepError)(nil); errors.As(err, &failure) {
+		if parcel, err := raftsidecar.Step(ctx, "find-parcel", findParcel); err != nil || parcel != "" {
+			return parcel, err
+		}
 		return raftsidecar.Step(ctx, "refund", func(ctx context.Context) (string, error) {
 			return refund(ctx, cents)
 		})
@@ -68,6 +71,8 @@ func collect(ctx context.Context, job *raftsidecar.Job[string]) (string, error) 
 func createAccount(context.Context, string) (string, error) { return "account-7", nil }
 
 func ship(context.Context) (string, error) { return "", errors.New("the carrier is closed") }
+
+func findParcel(context.Context) (string, error) { return "", nil }
 
 func refund(_ context.Context, cents int) (string, error) { return fmt.Sprint("refunded ", cents), nil }
 

@@ -2,7 +2,7 @@
 //
 // The hard case is a step that has failed finally. An operator's retry should run it again, but not here:
 //
-//     try { await step('ship', ship, { attempts: 5 }) } catch (error) { await step('refund', refund); throw error }
+//     try { await step('pay', pay, { attempts: 5 }) } catch (error) { await step('refund', refund); throw error }
 //
 // The refund relies on the failure, and a retry would ship a refunded order. So a saved failure may be undone only if
 // the code that got it has begun no step or wait since.

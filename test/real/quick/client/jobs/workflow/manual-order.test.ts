@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { until } from '../../../../../../scripts/harness/until.ts'
 import { shareNode } from '../../../../../tools/client/jobs/workflow-kit.ts'
 
@@ -11,39 +11,65 @@ const page = readFileSync('docs/workflows/steps.md', 'utf8')
 const code = /^## Parallel work$.*?^```js\n(.*?)^```$/ms.exec(page)?.[1] ?? assert.fail('The example is missing')
 
 /** The number of times that each call fails. Three use up its attempts, so a refund then needs the operator. */
-const cases: readonly (readonly [failures: Record<string, number>, effects: string])[] = [
-  [{}, 'charge reserve ship'],
-  [{ charge: 2, reserve: 1 }, 'charge reserve ship'],
-  [{ charge: 3, reserve: 2 }, 'release reserve'],
-  [{ reserve: 3 }, 'charge refund'],
-  [{ charge: 3, reserve: 3 }, ''],
-  [{ ship: 3 }, 'charge refund release reserve'],
-  [{ reserve: 3, refund: 3 }, 'charge refund'],
-  [{ ship: 3, release: 3 }, 'charge refund release reserve'],
+type Failures = Record<string, number>
+
+/** Runs one order to its end. With `losesAnswers`, the provider carries out the calls that fail. */
+async function order(t: TestContext, failures: Failures, { losesAnswers = false, isCalledOff = false }) {
+  const { queue, add, pass, overlaps } = start(t)
+  const left = { ...failures }
+  const effects = new Set<string>()
+  const provider = {
+    charge: () => void effects.add('charged'),
+    reserve: () => void effects.add('reserved'),
+    ship: () => void effects.add('shipped'),
+    hasShipped: () => effects.has('shipped'),
+    refund: () => effects.delete('charged'),
+    release: () => effects.delete('reserved'),
+  }
+  const callOf = (name: string, carryOut: () => unknown) => async () => {
+    if (isCalledOff && name === 'charge') await queue.send('a', 'call-off')
+    if (!left[name]) return carryOut()
+    if (losesAnswers) carryOut()
+    throw new Error(`${left[name]--} failures were left`)
+  }
+  const shop = Object.fromEntries(Object.entries(provider).map(([name, carryOut]) => [name, callOf(name, carryOut)]))
+  new Function('raft', 'shop', code)({ queue: () => queue }, shop)
+  await add()
+  let retries = 0
+  const result = await until('the order to be done', async () => {
+    const { state, result } = (await queue.get('a')) ?? assert.fail()
+    if (state === 'delayed') await pass(1000)
+    if (state === 'failed') retries += (await queue.retry('a')).count
+    return state === 'done' && result
+  })
+  assert.deepEqual([...effects].sort(), result === 'shipped' ? ['charged', 'reserved', 'shipped'] : [])
+  const needsOperator = failures.hasShipped ?? (result !== 'shipped' && (failures.refund ?? failures.release))
+  assert.deepEqual([retries, overlaps], [needsOperator ? 1 : 0, []])
+  return { result, queue }
+}
+
+const cases: readonly (readonly [Failures, ifRefused: string, ifLost: string])[] = [
+  [{ charge: 2, reserve: 1, ship: 2 }, 'shipped', 'shipped'],
+  [{ charge: 3, reserve: 2 }, 'called off', 'called off'],
+  [{ reserve: 3 }, 'called off', 'called off'],
+  [{ charge: 3, reserve: 3 }, 'called off', 'called off'],
+  [{ ship: 3 }, 'called off', 'shipped'],
+  [{ ship: 3, hasShipped: 3 }, 'called off', 'shipped'],
+  [{ reserve: 3, refund: 3 }, 'called off', 'called off'],
+  [{ ship: 3, release: 3 }, 'called off', 'shipped'],
 ]
-for (const [failures, expected] of cases) {
-  test(`with the failures ${JSON.stringify(failures)}, the effects are: ${expected || 'none'}`, async (t) => {
-    const { queue, add, pass, overlaps } = start(t)
-    const left = { ...failures }
-    const effects: string[] = []
-    const callOf = (name: string) => () => {
-      if (left[name]) throw new Error(`${left[name]--} failures were left`)
-      effects.push(name)
-    }
-    const shop = Object.fromEntries(
-      ['charge', 'reserve', 'ship', 'refund', 'release'].map((name) => [name, callOf(name)]),
-    )
-    new Function('raft', 'shop', code)({ queue: () => queue }, shop)
-    await add()
-    let retries = 0
-    const result = await until('the order to be done', async () => {
-      const { state, result } = (await queue.get('a')) ?? assert.fail()
-      if (state === 'delayed') await pass(1000)
-      if (state === 'failed') retries += (await queue.retry('a')).count
-      return state === 'done' && result
-    })
-    assert.equal(effects.sort().join(' '), expected)
-    assert.equal(result, expected.includes('ship') ? 'shipped' : 'called off')
-    assert.deepEqual([retries, overlaps], [(failures.refund ?? failures.release) ? 1 : 0, []])
+for (const [failures, ifRefused, ifLost] of cases) {
+  test(`an order with the refused calls ${JSON.stringify(failures)} is ${ifRefused}`, async (t) => {
+    assert.equal((await order(t, failures, {})).result, ifRefused)
+  })
+  test(`an order with the lost answers ${JSON.stringify(failures)} is ${ifLost}`, async (t) => {
+    assert.equal((await order(t, failures, { losesAnswers: true })).result, ifLost)
   })
 }
+
+test('a message calls the order off with its compensation, unless it is late', async (t) => {
+  for (const failures of [{}, { refund: 3 }])
+    assert.equal((await order(t, failures, { isCalledOff: true })).result, 'called off')
+  const { result, queue } = await order(t, {}, {})
+  assert.deepEqual([result, (await queue.send('a', 'call-off')).status], ['shipped', 'late'])
+})
