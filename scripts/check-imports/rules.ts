@@ -158,6 +158,7 @@ const folders: Readonly<Record<string, Folder>> = {
       'store/jobs/waits.ts',
       'store/jobs/inbox.ts',
       'store/jobs/unread.ts',
+      'store/jobs/retry-risks.ts',
       'store/jobs/used-failures.ts',
       'store/transaction-lines.ts',
       'node/services/schedules/calendar.ts',

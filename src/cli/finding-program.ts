@@ -1,6 +1,7 @@
 // The options and the help of the commands that find jobs, follow them, and repair them.
 
 import { Option } from 'commander'
+import { cancelUndoesNothing } from '../common/job-words.ts'
 import { withFilters } from './commands/job-filters.ts'
 import { type AllOptions, cancel, followJobs, listJobs, retry, runNow } from './commands/job-lists.ts'
 import { shownStates } from './commands/queues.ts'
@@ -41,7 +42,10 @@ export function addFindingCommands({ command, timed, call }: Builders, { confirm
       '\nA retry does not undo what onFailure or a parent has done about the failure, such as a refund.\n' +
         'In a terminal, the retry of such a job asks first. In a script, it continues, and says so.',
     )
-    .addHelpText('after', examples('retry mails welcome-7', 'retry mails --all', 'retry mails --search ETIMEDOUT'))
+    .addHelpText(
+      'after',
+      examples('retry mails welcome-7', 'retry mails --all --no-retry-risk', 'retry mails --search ETIMEDOUT'),
+    )
     .action(
       call((client, queue: string, id: string | undefined, options: AllOptions) =>
         retry(client, queue, id, { ...options, confirm, stderr }),
@@ -79,6 +83,7 @@ export function addFindingCommands({ command, timed, call }: Builders, { confirm
         'only jobs in this state, instead of all unfinished jobs; `--state done` alone also frees the ids of ended jobs',
       ).choices(shownStates),
     )
+    .addHelpText('after', `\n${cancelUndoesNothing}`)
     .addHelpText(
       'after',
       examples('cancel mails welcome-7', 'cancel mails --state waiting', 'cancel mails --group customer-7'),

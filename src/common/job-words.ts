@@ -1,7 +1,10 @@
 // What the command line and the dashboard both say about a job.
 
+import { prefixes } from './workflow.ts'
+
 interface Failure {
   readonly hasFailureJob?: true | undefined
+  readonly hasChildFailureJob?: true | undefined
   readonly isFailureUsed?: true | undefined
 }
 
@@ -9,12 +12,36 @@ interface Failure {
  * Warns that the job's failure may have been compensated, such as by a refund, which a retry does not undo. Null if the
  * job shows no such risk.
  */
-export function retryRiskOf({ hasFailureJob, isFailureUsed }: Failure): string | null {
+export function retryRiskOf({ hasFailureJob, hasChildFailureJob, isFailureUsed }: Failure): string | null {
   const causes = [
     isFailureUsed && 'The parent of this job has ended or has used its failure, for example to refund an order.',
     hasFailureJob && 'For this job, onFailure has added a job, such as a refund.',
+    hasChildFailureJob && 'For a failed child of this job, onFailure has added a job, such as a refund.',
   ].filter(Boolean)
   return causes.length === 0 ? null : `${causes.join(' ')} A retry does not undo that.`
+}
+
+/** Like `retryRiskOf`, for a number of jobs, such as "3 jobs". */
+export function retryRiskOfMany(jobs: string): string {
+  return `For ${jobs}, onFailure or a parent may have compensated the failure, such as by a refund. A retry does not undo that.`
+}
+
+export const cancelUndoesNothing = 'Cancelling undoes no step, and runs neither a catch block nor onFailure.'
+
+/** Returns the finished step that this entry of a job's meta records. Children count, but a sleep does not. */
+export function finishedStepIn(entry: string, record: unknown): string | null {
+  const prefix = [prefixes.success, prefixes.childrenEnd].find((each) => entry.startsWith(each))
+  return prefix === undefined || Object(record).until !== undefined ? null : entry.slice(prefix.length)
+}
+
+export function finishedStepsOf({ meta = {} }: { readonly meta?: object | undefined }): readonly string[] {
+  return Object.entries(meta).flatMap(([entry, record]) => finishedStepIn(entry, record) ?? [])
+}
+
+/** Names the finished steps of a job that is cancelled. */
+export function stepsStayText(steps: readonly string[]): string {
+  const more = steps.length > 20 ? `, and ${steps.length - 20} more` : ''
+  return `These finished steps stay done: ${steps.slice(0, 20).join(', ')}${more}. ${cancelUndoesNothing}`
 }
 
 interface Runs {

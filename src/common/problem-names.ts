@@ -782,8 +782,8 @@ export const problemNames = [
    * retry or delete them. A child whose parent is done or cancelled does not count.
    *
    * Read their errors with `raft-sidecar jobs QUEUE --state failed`. Fix the cause, and run `raft-sidecar retry QUEUE
-   * --all --no-has-failure-job`. That leaves out jobs whose failure `onFailure` or a parent may have compensated. For a
-   * child job whose parent has failed, retry the parent instead, unless the child has an `onFailure` job.
+   * --all --no-retry-risk`. That leaves out jobs whose failure `onFailure` or a parent may have compensated. For a
+   * child job whose parent has failed, run that command for the parent's queue.
    *
    * **After a restore, check your own records first.** A job that is failed in the backup may have succeeded since.
    * Retry only the others, with `raft-sidecar retry QUEUE ID`.

@@ -24,6 +24,9 @@ type JobFilter struct {
 	// HasFailureJob, if true, selects the failed jobs for which OnFailure has added a job. False selects all other
 	// jobs.
 	HasFailureJob *bool
+	// RetryRisk, if true, selects the jobs whose failure OnFailure or a parent may have compensated. False selects all
+	// other jobs.
+	RetryRisk *bool
 	// Held, if true, selects the jobs whose workflow cannot continue, including those that are trying again right now.
 	// False selects all other jobs.
 	Held *bool
@@ -72,6 +75,9 @@ func (f JobFilter) requestOf(method, path, queue string) *request {
 	if f.HasFailureJob != nil {
 		r.with("hasFailureJob", strconv.FormatBool(*f.HasFailureJob))
 	}
+	if f.RetryRisk != nil {
+		r.with("retryRisk", strconv.FormatBool(*f.RetryRisk))
+	}
 	if f.Held != nil {
 		r.with("held", strconv.FormatBool(*f.Held))
 	}
@@ -94,7 +100,7 @@ func (q Queue[Data, Result]) Count(ctx context.Context, filter JobFilter) (int, 
 }
 
 // RetryAll is like Retry, for the matching jobs that have failed or that pause after a failed attempt. A retry does not
-// undo a job that OnFailure has added, such as a refund. HasFailureJob: Ptr(false) skips the failed jobs that have such
+// undo a job that OnFailure has added, such as a refund. RetryRisk: Ptr(false) skips the failed jobs that have such
 // a job.
 func (q Queue[Data, Result]) RetryAll(ctx context.Context, filter JobFilter) (JobCount, error) {
 	return q.client.changeJobs(ctx, filter.requestOf("POST", "/v1/jobs/*/retry", q.name))

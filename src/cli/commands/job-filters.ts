@@ -16,6 +16,8 @@ export function withFilters(command: Command): Command {
     .option('--no-waits-for-message', 'leave out the jobs that wait for a message')
     .option('--has-failure-job', 'only failed jobs for which onFailure has added a job')
     .option('--no-has-failure-job', 'leave out the failed jobs for which onFailure has added a job')
+    .option('--retry-risk', 'only jobs whose failure onFailure or a parent may have compensated')
+    .option('--no-retry-risk', 'leave out the jobs whose failure may have been compensated')
     .option('--held', 'only held jobs')
     .addOption(option('--from <time>', 'only jobs that got their state, or are due, at this time or later', parseTime))
     .addOption(
@@ -29,8 +31,8 @@ export function withFilters(command: Command): Command {
 
 /** Picks from a command's options the job filters that the user has set. */
 export function givenFilter(options: JobFilter): JobFilter {
-  const { state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob, held } = options
-  return given({ state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob, held })
+  const { state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob, retryRisk, held } = options
+  return given({ state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob, retryRisk, held })
 }
 
 /** Whether the error says that the node does not know the filter `name`, because it runs an earlier release. */

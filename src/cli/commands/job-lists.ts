@@ -1,6 +1,12 @@
 // The commands that find jobs, follow them, and repair them.
 
-import { retryRiskOf } from '../../common/job-words.ts'
+import {
+  cancelUndoesNothing,
+  finishedStepsOf,
+  retryRiskOf,
+  retryRiskOfMany,
+  stepsStayText,
+} from '../../common/job-words.ts'
 import {
   type Client,
   type JobCount,
@@ -75,14 +81,14 @@ export async function retry(client: Client, name: string, id: string | undefined
   const call = { timeoutMs: options.timeout }
   const answer: JobCount =
     id === undefined
-      ? await queue.retryAll(await agreedRetries(queue, { ...givenFilter(options), ...call }, options.confirm))
+      ? await queue.retryAll(await agreedRetries(queue, { ...givenFilter(options), ...call }, options))
       : await retryOne(queue, id, options)
   const { withFailureJob } = answer
   const note = withFailureJob === undefined ? '' : `. For ${withFailureJob} of them, ${notUndone}`
   const advice = options.held
     ? `To run held jobs now, use \`raft-sidecar run-now ${name} --held\``
-    : options.hasFailureJob === false
-      ? `\`raft-sidecar jobs ${name} --has-failure-job\` lists the failed jobs that were left out`
+    : options.retryRisk === false || options.hasFailureJob === false
+      ? `\`raft-sidecar jobs ${name} --${options.retryRisk === false ? 'retry-risk' : 'has-failure-job'}\` lists the failed jobs that were left out`
       : '`raft-sidecar queues` shows which queues have failed or delayed jobs'
   const hint = answer.count === 0 ? `. ${advice}` : ''
   const text = `${counted(answer.count, 'job')} of ${name} will be tried again${note}`
@@ -112,8 +118,12 @@ async function retryOne(queue: Queue, id: string, { timeout, json, confirm, stde
     if (advice) error.message = `Cannot retry the job ${oneLine(id)} of ${queue.name}: ${advice}`
     throw error
   })
-  if (risk && confirm === null) stderr(`${json ? JSON.stringify({ warning: risk }) : `Warning: ${risk}`}\n`)
+  if (risk && confirm === null) stderr(warningLine(risk, json))
   return answer
+}
+
+function warningLine(warning: string, json = false): string {
+  return `${json ? JSON.stringify({ warning }) : `Warning: ${warning}`}\n`
 }
 
 /** Returns advice on what to do instead of a retry, for a delayed job or a held (paused) workflow. Otherwise null. */
@@ -129,28 +139,41 @@ function insteadOfRetry(job: JobInfo): string | null {
 }
 
 /**
- * Returns the filter for a retry of many jobs. A person at the terminal must confirm first if `onFailure` has added a
- * job, such as a refund, for any of them. Throws if the person declines.
+ * Returns the filter for a retry of many jobs. If a failure among them may have been compensated, a person at the
+ * terminal must confirm first, and a script gets a warning. Throws if the person declines.
  */
 async function agreedRetries(
   queue: Queue,
   filter: JobFilter & { readonly timeoutMs: number },
-  confirm: CliEnvironment['confirm'],
+  { confirm, stderr, json }: RetryOptions,
 ): Promise<JobFilter> {
-  if (confirm === null || filter.hasFailureJob !== undefined || filter.state === 'delayed') return filter
-  const count = await queue.count({ ...filter, state: 'failed', hasFailureJob: true }).catch((error) => {
-    if (!lacksFilter(error, 'hasFailureJob')) throw error
-  })
-  if (count === undefined) return filter
-  if (count === 0) {
-    // No job needs confirmation now, but a job may fail before the retry. So filter out jobs with an `onFailure` job.
-    // Queues without `onFailure` keep the faster, unfiltered retry.
-    const { settings } = await queue.info({ timeoutMs: filter.timeoutMs })
-    return settings.onFailure ? { ...filter, hasFailureJob: false } : filter
+  if (filter.hasFailureJob || filter.state === 'delayed') return filter
+  // A node of an earlier release knows only the second filter, or neither.
+  for (const [risk, flag] of [
+    ['retryRisk', '--no-retry-risk'],
+    ['hasFailureJob', '--no-has-failure-job'],
+  ] as const) {
+    if (filter[risk] !== undefined) break
+    const count = await queue.count({ ...filter, state: 'failed', [risk]: true }).catch((error) => {
+      if (!lacksFilter(error, risk)) throw error
+    })
+    if (count === undefined) continue
+    const warning = retryRiskOfMany(`${counted(count, 'job')} of ${queue.name}`)
+    const advice = `To leave out such jobs, add ${flag}`
+    if (confirm === null) {
+      if (count > 0) stderr(warningLine(`${warning} ${advice}`, json))
+      return filter
+    }
+    if (count === 0) {
+      // No job needs confirmation now, but a job may fail before the retry. So filter out jobs with a risk. Queues
+      // without `onFailure` keep the faster, unfiltered retry.
+      const { settings } = await queue.info({ timeoutMs: filter.timeoutMs })
+      return settings.onFailure ? { ...filter, [risk]: false } : filter
+    }
+    if (await confirm(`${warning} Continue?`)) return filter
+    throw new CliFailure(cliExitCodes.refused, 'not-confirmed', `Nothing was changed. ${advice}`)
   }
-  if (await confirm(`For ${counted(count, 'job')} of ${queue.name}, ${notUndone}. Continue?`)) return filter
-  const message = 'Nothing was changed. To leave out those jobs, add --no-has-failure-job'
-  throw new CliFailure(cliExitCodes.refused, 'not-confirmed', message)
+  return filter
 }
 
 /** Runs `raft-sidecar run-now`: ends the delay of the job `id`, or of all jobs that match the filters. */
@@ -207,12 +230,21 @@ export async function cancel(client: Client, name: string, id: string | undefine
     const job = await queue.get(id, call)
     if (job === null) throw noJob(name, id)
     const answer = await queue.remove(id, call)
-    return { json: answer, text: `${verbFor(job.state)} the ${job.state} job ${oneLine(id)} of ${name}` }
+    const text = `${verbFor(job.state)} the ${job.state} job ${oneLine(id)} of ${name}`
+    if (endedStates.includes(job.state)) return { json: answer, text }
+    // Read the job again, because it may have finished another step meanwhile.
+    const finishedSteps = finishedStepsOf((await queue.get(id, call).catch(() => null)) ?? job)
+    if (finishedSteps.length === 0) return { json: answer, text }
+    return { json: { ...answer, finishedSteps }, text: `${text}\n${oneLine(stepsStayText(finishedSteps))}` }
   }
   const filter = { ...givenFilter(options), ...call }
+  const withFinishedSteps = await countWithSteps(queue, filter)
+  const stay = `${counted(withFinishedSteps, 'job')} had finished steps, which stay done. ${cancelUndoesNothing}`
+  const printed = (json: JobCount, text: string) =>
+    withFinishedSteps === 0 ? { json, text } : { json: { ...json, withFinishedSteps }, text: `${text}\n${stay}` }
   if (state === undefined) {
     const answer = await queue.cancelAll(filter)
-    return { json: answer, text: `Cancelled ${counted(answer.count, 'job')} of ${name}${skippedJobsText(answer)}` }
+    return printed(answer, `Cancelled ${counted(answer.count, 'job')} of ${name}${skippedJobsText(answer)}`)
   }
   const keptIds = state === 'done' && !hasFilterBesidesState(options) ? ((await queue.info(call)).keptIds ?? 0) : 0
   const answer = await queue.removeAll(filter)
@@ -221,7 +253,20 @@ export async function cancel(client: Client, name: string, id: string | undefine
   // The count includes kept ids: ids that the queue still remembers after it has dropped their jobs.
   const what = keptIds > 0 ? `${jobs} or kept id${answer.count === 1 ? '' : 's'}` : jobs
   const reuse = keptIds > 0 ? '. Jobs with these ids can be added again' : ''
-  return { json: answer, text: `${verbFor(state)} ${what} of ${name}${reuse}${left}` }
+  return printed(answer, `${verbFor(state)} ${what} of ${name}${reuse}${left}`)
+}
+
+/** Counts the unfinished jobs that match, and have finished a step. A node that cannot count must still cancel. */
+async function countWithSteps(queue: Queue, filter: JobFilter): Promise<number> {
+  let count = 0
+  try {
+    for (const state of ['waiting', 'delayed', 'blocked', 'running'] as const)
+      if ((filter.state ?? state) === state) count += await queue.count({ ...filter, state, hasFinishedSteps: true })
+  } catch (error) {
+    const isBusy = error instanceof SidecarError && error.code === 'too-many-streams'
+    if (!isBusy && !lacksFilter(error, 'hasFinishedSteps')) throw error
+  }
+  return count
 }
 
 /** Yields the events of a queue. With `id`, yields only that job's events, and stops when the job ends. */

@@ -1,5 +1,6 @@
 // `job` shows the whole record of one job, and `edit` changes it.
 
+import { failureJobFilter, failureJobMissing, isFailureJobOf } from '../../common/failure-job.ts'
 import { targetText } from '../../common/failure-target.ts'
 import { heldRunOf, retryRiskOf } from '../../common/job-words.ts'
 import { prefixes } from '../../common/workflow.ts'
@@ -37,7 +38,12 @@ export async function* showJob(
   const queue = client.queue(name)
   const job = await queue.get(id, { timeoutMs: timeout })
   if (job === null) throw noJob(name, id)
-  if (!children) return yield { json: job, text: recordOf(job) }
+  if (!children) {
+    if (!job.hasFailureJob) return yield { json: job, text: recordOf(job, null) }
+    const failureJob = await findFailureJob(client, job, timeout)
+    const line = failureJob ? `${failureJob.id} of ${failureJob.queue}, ${failureJob.state}` : failureJobMissing
+    return yield { json: { ...job, failureJob }, text: recordOf(job, line) }
+  }
   yield* table(queue.children(id, { timeoutMs: timeout }), 'The job has no children, or has released them at its end', {
     STEP: (child) => child.step,
     POSITION: (child) => child.position,
@@ -46,6 +52,14 @@ export async function* showJob(
     STATE: (child) => child.state,
     OUTCOME: ({ result, error }) => oneLine(error ?? (result === undefined ? '-' : toJson(result)), 120),
   })
+}
+
+async function findFailureJob(client: Client, job: JobResponse, timeoutMs: number) {
+  const target = job.settings?.onFailure ?? (await client.queue(job.queue).info({ timeoutMs })).settings.onFailure
+  if (!target) return null
+  for await (const found of client.queue(target.queue).list({ ...failureJobFilter(job), timeoutMs }))
+    if (isFailureJobOf(job, found)) return { queue: found.queue, id: found.id, state: found.state }
+  return null
 }
 
 export async function editJob(
@@ -76,7 +90,7 @@ function clearedStepsText(before: JobResponse | null): string {
 }
 
 /** Formats the whole record of a job as text. Fields may be missing if the node runs an earlier release. */
-function recordOf(job: JobResponse): string {
+function recordOf(job: JobResponse, failureJob: string | null): string {
   const { state, worker, parent, openChildren, settings = {} } = job
   const summary = fieldLines({
     Job: `${job.id} of ${job.queue}`,
@@ -87,6 +101,7 @@ function recordOf(job: JobResponse): string {
     'Failed step': job.failedStep ?? null,
     Reason: job.expired ? job.error : job.state === 'running' ? null : (job.held?.reason ?? null),
     Warning: retryRiskOf(job),
+    'Failure job': failureJob,
     Added: job.addedAt ?? null,
     Group: job.group,
     Unique: job.unique ?? null,

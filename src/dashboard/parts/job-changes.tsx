@@ -1,6 +1,12 @@
 // Changes of jobs: of one, of the selected ones, and of all that match a filter.
 
-import { retryRiskOf } from '../../common/job-words.ts'
+import {
+  cancelUndoesNothing,
+  finishedStepsOf,
+  retryRiskOf,
+  retryRiskOfMany,
+  stepsStayText,
+} from '../../common/job-words.ts'
 import type { Query } from '../address.ts'
 import type { JobCount, JobPage, ShownJob, ShownJobState, TransactionResponse } from '../node/answers.ts'
 import { call, pathOf } from '../node/call.ts'
@@ -48,17 +54,15 @@ interface Concerned {
   readonly filter?: Query
   /** Number of matching jobs that wait for a message. */
   readonly messageWaits?: number
-  /** Number of failed jobs for which `onFailure` has added a job. */
-  readonly withFailureJob: number
-  /** Number of child jobs whose parent has already acted on their failure. A retry of all matching jobs skips them. */
-  readonly usedFailures?: number
-  /** Number of jobs that count for `withFailureJob` or for `usedFailures`. */
-  readonly risky?: number
+  /** Number of jobs whose failure may have been compensated. */
+  readonly risky: number
+  /** Number of jobs to cancel that have finished a step. */
+  readonly withSteps: number
 }
 
 function questionOf(
   change: JobAction,
-  { count, seen, filter = {}, messageWaits = 0, withFailureJob, usedFailures = 0, risky = withFailureJob }: Concerned,
+  { count, seen, filter = {}, messageWaits = 0, risky, withSteps }: Concerned,
   run: Question['run'],
 ): Question {
   const { label, effect } = changes[change]
@@ -66,6 +70,8 @@ function questionOf(
   const ends = change === 'run' ? waitEndsOf(seen) : []
   const isPartial = change === 'run' && seen.length < count
   const agree = change === 'run' ? `Run ${jobs} now` : `${label} ${jobs}`
+  const only = count === 1 ? seen[0] : undefined
+  const steps = only ? finishedStepsOf(only) : []
   const body = (
     <>
       {(count > 1 || ends.length === 0) && <p>{effect}</p>}
@@ -92,31 +98,49 @@ function questionOf(
           </label>
         </p>
       )}
-      {withFailureJob > 0 && (
+      {withSteps > 0 && (
         <p class="critical">
-          For {quantity(withFailureJob, 'job')}, onFailure has added a job, such as a refund. A retry does not undo its
-          work.
+          {steps.length > 0
+            ? stepsStayText(steps)
+            : `The finished steps of ${quantity(withSteps, 'job')} stay done. ${cancelUndoesNothing}`}
         </p>
       )}
-      {usedFailures > 0 && (
-        <p class="critical">
-          For {quantity(usedFailures, 'job')}, the parent has ended or has used the failure, for example to refund an
-          order. A retry does not undo that.
-        </p>
-      )}
-      {risky > 0 && risky < count && (
-        <p>
-          <label>
-            <input type="checkbox" name="spare" /> Leave out the {quantity(risky, 'job')} with{' '}
-            {usedFailures > 0 ? 'this risk' : 'an onFailure job'}
-          </label>
-        </p>
+      {risky > 0 && (
+        <RiskChoice
+          risk={(only && retryRiskOf(only)) ?? retryRiskOfMany(quantity(risky, 'job'))}
+          count={risky}
+          isRequired={risky >= count}
+        />
       )}
       <Facts facts={Object.entries(filter)} />
     </>
   )
   const isDangerous = change === 'cancel' || messageWaits + risky > 0 || ends.some(({ timesOut }) => timesOut)
+  if (risky > 0 && risky < count)
+    return { title: `${label} ${number(count - risky)} of ${jobs}?`, agree: label, body, run }
   return { title: `${agree}?`, agree, isDangerous, body, run }
+}
+
+interface RiskProps {
+  readonly risk: string
+  readonly count: number
+  /** Whether every job has the risk, so that nothing is left to retry without the choice. */
+  readonly isRequired: boolean
+}
+
+/** The explicit choice that the retry of a compensated failure needs. */
+export function RiskChoice({ risk, count, isRequired }: RiskProps) {
+  return (
+    <>
+      <p class="critical">{risk}</p>
+      <p>
+        <label>
+          <input type="checkbox" name="risky" required={isRequired} /> {isRequired ? 'Retry' : 'Also retry'}{' '}
+          {quantity(count, 'job')} despite this risk
+        </label>
+      </p>
+    </>
+  )
 }
 
 /** The waits that "Run now" would end, with those that time out first. */
@@ -197,13 +221,12 @@ export async function changeJobs(
   const concerned = {
     count: all.length,
     seen: all,
-    withFailureJob: all.filter(({ hasFailureJob }) => hasFailureJob).length,
-    usedFailures: all.filter(({ isFailureUsed }) => isFailureUsed).length,
+    withSteps: change === 'cancel' ? all.filter((job) => finishedStepsOf(job).length > 0).length : 0,
     risky: all.length - others.length,
   }
   return questionOf(change, concerned, async (fields) => {
     if (change === 'retry') await refuseNewRisks(all)
-    return await run(fields.has('spare') ? others : all)
+    return await run(fields.has('risky') ? all : others)
   })
 }
 
@@ -221,19 +244,20 @@ export async function changeMatching(change: JobAction, queue: string, filter: Q
   const to = new Date(Date.parse(newest.at) + 1).toISOString()
   const { count: messageWaits = 0 } =
     change === 'run' ? await read({ to, waitsForMessage: 'true', count: 'true', limit: '1' }) : {}
-  const { count: withFailureJob = 0 } =
-    change === 'retry' ? await read({ to, hasFailureJob: 'true', count: 'true' }) : {}
+  const { count: risky = 0 } = change === 'retry' ? await read({ to, retryRisk: 'true', count: 'true' }) : {}
+  const { count: withSteps = 0 } =
+    change === 'cancel' ? await read({ to, hasFinishedSteps: 'true', count: 'true' }) : {}
   return questionOf(
     change,
-    { count, seen, messageWaits, withFailureJob, filter: { queue, ...filter } },
+    { count, seen, messageWaits, risky, withSteps, filter: { queue, ...filter } },
     async (fields) => {
       // A job may begin a wait for a message after the count.
       const waitsForMessage = change === 'run' && (messageWaits === 0 || fields.has('spare')) ? 'false' : undefined
-      const hasFailureJob = change === 'retry' && fields.has('spare') ? 'false' : undefined
+      const retryRisk = change === 'retry' && !fields.has('risky') ? 'false' : undefined
       if (change === 'run') refuseOtherWaits(seen, (await read({ to })).jobs)
       const answer = await call<JobCount>(
         'POST',
-        pathOf(['jobs', queue, change], { ...filter, to, waitsForMessage, hasFailureJob }),
+        pathOf(['jobs', queue, change], { ...filter, to, waitsForMessage, retryRisk }),
       )
       return outcomeOf(
         change,

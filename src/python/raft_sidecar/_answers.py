@@ -64,6 +64,7 @@ class JobInfo(Answer):
     timeline: list[Answer] | None
     expired: bool | None
     has_failure_job: bool | None
+    has_child_failure_job: bool | None
     is_failure_used: bool | None
     history: list[Answer]
     progress: Any

@@ -87,6 +87,15 @@ export const QueueStatus = Type.Object({
   failedChildrenOf: Type.Optional(
     Type.String({ description: 'The queue of a parent that still needs one of the oldest or newest failed jobs' }),
   ),
+  safeRetries: Type.Optional(
+    Type.Enum(['none', 'unknown'], {
+      description:
+        '`none`: each failed job has a `retryRisk`, or its unique key is in use. `unknown`: the status has found no other job, but has not read all',
+    }),
+  ),
+  safeParentsIn: Type.Optional(
+    Type.String({ description: 'The queue of a failed ancestor of a failed job, if that ancestor has no `retryRisk`' }),
+  ),
   hasRestoredFailure: Type.Optional(
     Type.Boolean({ description: 'A job has failed before a restore or a recovery, and may have succeeded since' }),
   ),

@@ -80,7 +80,10 @@ export interface StoreView {
   readonly locks: Pick<Locks, 'size' | 'heldCount' | 'holderOf' | 'from'>
   readonly queues: Pick<Queues, 'get' | 'all' | 'childOf'> & {
     readonly room: Pick<Queues['room'], 'inheritedBytes' | 'lead' | 'refused' | 'evictions'>
-    readonly families: Pick<Queues['families'], 'get' | 'openIn' | 'openAt' | 'countAt' | 'linksFrom'>
+    readonly families: Pick<
+      Queues['families'],
+      'get' | 'openIn' | 'openAt' | 'countAt' | 'linksFrom' | 'linkAt' | 'riskyChildrenOf'
+    >
   }
   readonly schedules: Pick<Schedules, 'size' | 'get' | 'all'>
   readonly audit: Pick<Audit, 'lines' | 'endedAfter'>

@@ -59,7 +59,7 @@
 //
 //   options    [id name delay at group priority unique replace maxDelay meta]
 //              [attempts minBackoff maxBackoff maxRun keep expires onFailure]
-//   filter     [state name group search hasFailureJob held]
+//   filter     [state name group search hasFailureJob retryRisk held]
 //   JOB        {id name state data result error attempts progress}
 //   condition  {key modifiedIndex}, {lock fencingToken} or {job queue state}
 //   change     {set value [ttl]}, {delete}, {addJob data [id delay]}, {cancelJob queue}

@@ -6,7 +6,7 @@ import { prefixes } from '../../../common/workflow.ts'
 import type { ShownJob, TimelineItem, TransactionResponse } from '../../node/answers.ts'
 import { call, keepsDigits, pathOf } from '../../node/call.ts'
 import type { Question } from '../../parts/action.tsx'
-import { refuseNewRisks } from '../../parts/job-changes.tsx'
+import { RiskChoice, refuseNewRisks } from '../../parts/job-changes.tsx'
 import { withTypedJson } from './typed-json.ts'
 
 /** Returns the dialog that edits a job's data. Saving also retries the job if it has failed. */
@@ -24,7 +24,7 @@ export function editData(job: ShownJob): Question {
     isDangerous: risk !== null,
     body: (
       <>
-        {risk !== null && <p class="critical">{risk}</p>}
+        {risk !== null && <RiskChoice risk={risk} count={1} isRequired />}
         <label class="field">
           Data, as JSON
           <textarea name="data" rows={hasSteps ? 9 : 14} spellcheck={false} defaultValue={text} />

@@ -1,8 +1,9 @@
 // The first line of a job's page: why the job has failed or expired, or why it does not run now.
 
+import { failureJobFilter, failureJobMissing, isFailureJobOf } from '../../../common/failure-job.ts'
 import { retryRiskOf } from '../../../common/job-words.ts'
 import { jobLink, jobsLink } from '../../address.ts'
-import type { JobDiagnosis, ShownJob } from '../../node/answers.ts'
+import type { JobDiagnosis, JobPage, QueueResponse, ShownJob } from '../../node/answers.ts'
 import { localPath } from '../../node/call.ts'
 import { useLive } from '../../node/live.ts'
 import { Button } from '../../parts/action.tsx'
@@ -27,6 +28,7 @@ export function Why({ job }: { readonly job: ShownJob }) {
           <p class="what">{what}</p>
           <p class="next">{next}</p>
           {risk !== null && <p class="next">{risk}</p>}
+          {job.hasFailureJob && <FailureJob job={job} />}
         </div>
         <div class="buttons">
           {state === 'failed' && wait?.errorKind && (
@@ -47,6 +49,24 @@ export function Why({ job }: { readonly job: ShownJob }) {
         </div>
       </li>
     </ul>
+  )
+}
+
+function FailureJob({ job }: { readonly job: ShownJob }) {
+  const settings = useLive<QueueResponse>(localPath(['queues', job.queue])).value?.settings
+  const target = job.settings?.onFailure ?? settings?.onFailure
+  const page = useLive<JobPage>(target ? localPath(['jobs', target.queue], failureJobFilter(job)) : null).value
+  if ((target ? page : settings) === undefined) return null
+  const found = page?.jobs.find((candidate) => isFailureJobOf(job, candidate))
+  if (found === undefined) return <p class="next">Its onFailure job was {failureJobMissing}.</p>
+  return (
+    <p class="next">
+      Its onFailure job:{' '}
+      <a href={jobLink(found.queue, found.id)}>
+        {found.id} of {found.queue}
+      </a>
+      , {found.state}
+    </p>
   )
 }
 

@@ -44,6 +44,13 @@ export interface JobFilter {
    */
   readonly hasFailureJob?: boolean
   /**
+   * Whether the job's failure may have been compensated: by its `onFailure` job, by that of a failed descendant, or by
+   * its parent.
+   */
+  readonly retryRisk?: boolean
+  /** Whether the job has finished a step, which cancelling does not undo. */
+  readonly hasFinishedSteps?: boolean
+  /**
    * Whether the job is held, which means that its workflow cannot continue. That includes a held job that is trying
    * again, or that waits for a newer worker.
    */
@@ -73,7 +80,7 @@ export interface ManyJobs<Data, Result> {
   /**
    * Retries the failed jobs that match, and ends the backoffs of jobs and steps. It skips a child whose parent has
    * ended or has read its failure. A retry does not undo the job that `onFailure` has added, such as a refund.
-   * `withFailureJob` counts such retries, and `hasFailureJob: false` leaves them out. Sleeps and other waits keep their
+   * `withFailureJob` counts such retries, and `retryRisk: false` leaves them out. Sleeps and other waits keep their
    * times. To run a skipped child, retry its failed parent, or retry the child by its id.
    */
   retryAll(options?: ChangeJobsOptions): Promise<JobCount>
@@ -103,6 +110,8 @@ const filters = {
   search: '?search',
   waitsForMessage: '?waitsForMessage',
   hasFailureJob: '?hasFailureJob',
+  retryRisk: '?retryRisk',
+  hasFinishedSteps: '?hasFinishedSteps',
   held: '?held',
 } as const
 

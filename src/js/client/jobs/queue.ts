@@ -119,7 +119,8 @@ export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, 
   remove(id: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
   /**
    * Gives a failed job all its attempts again. A job that pauses after a failed attempt gets its next one now. If the
-   * job has `hasFailureJob` or `isFailureUsed`, its failure may have been compensated, which a retry does not undo.
+   * job has `hasFailureJob`, `hasChildFailureJob` or `isFailureUsed`, its failure may have been compensated, which a
+   * retry does not undo.
    */
   retry(id: string, options?: CallOptions): Promise<{ readonly count: number }>
   /** Reads the counts and the settings of the queue. */

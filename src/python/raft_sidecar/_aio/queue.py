@@ -44,6 +44,7 @@ _FILTERS = {
     "search": "search",
     "waits_for_message": "waitsForMessage",
     "has_failure_job": "hasFailureJob",
+    "retry_risk": "retryRisk",
     "held": "held",
 }
 _UNCHANGED: Any = object()
@@ -53,7 +54,7 @@ class AsyncQueue(Generic[Data, Result]):
     """The calls for one queue of jobs.
 
     Calls on many jobs take the filters `state`, `name`, `group`, `unique`, `search`, `waits_for_message`,
-    `has_failure_job`, `held`, `since` and `before`.
+    `has_failure_job`, `retry_risk`, `held`, `since` and `before`.
     """
 
     def __init__(self, cores: Cores, name: str, data_type: object, result_type: object) -> None:
@@ -296,7 +297,7 @@ class AsyncQueue(Generic[Data, Result]):
     async def retry_all(self, /, *, timeout: Duration = TIMEOUT, **filters: Any) -> JobCount:
         """Like `retry`, for all jobs that match. The answer has their `count`, and how many were `skipped`.
 
-        A retry does not undo a job that `on_failure` has added. `has_failure_job=False` skips failures with such a job.
+        A retry does not undo a job that `on_failure` has added. `retry_risk=False` skips failures with such a job.
         """
         return await self._change_all("retry_all", Request("POST", f"{self._jobs}/retry"), filters, timeout)
 
@@ -425,7 +426,7 @@ def _id_of(id: Name) -> str:
 def _query_of(call: str, filters: Fields) -> dict[str, Any]:
     """Converts filters to query parameters. `call` names the method in the error for an unknown filter."""
     refuse_unknown(call, filters, _FILTERS)
-    for name in ("waits_for_message", "has_failure_job", "held"):
+    for name in ("waits_for_message", "has_failure_job", "retry_risk", "held"):
         if isinstance(flag := filters.get(name), bool):
             filters = {**filters, name: dumps(flag)}
     return api_fields({_FILTERS[name]: value for name, value in filters.items()})

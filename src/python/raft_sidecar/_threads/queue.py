@@ -81,7 +81,7 @@ class Queue(Generic[Data, Result]):
     """The calls for one queue of jobs.
 
     Calls on many jobs take the filters `state`, `name`, `group`, `unique`, `search`, `waits_for_message`,
-    `has_failure_job`, `held`, `since` and `before`.
+    `has_failure_job`, `retry_risk`, `held`, `since` and `before`.
     """
 
     def __init__(self, inner: AsyncQueue[Data, Result]) -> None:

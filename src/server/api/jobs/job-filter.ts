@@ -27,6 +27,15 @@ export const FilterQuery = Type.Object({
         'Only failed jobs for which `onFailure` has added a job, or only the others. For a failure before cluster version 12, the present setting decides',
     }),
   ),
+  retryRisk: Type.Optional(
+    Type.Enum(['true', 'false'], {
+      description:
+        'Only jobs whose failure may have been compensated, or only the others. Such a job has `hasFailureJob`, `hasChildFailureJob` or `isFailureUsed`',
+    }),
+  ),
+  hasFinishedSteps: Type.Optional(
+    Type.Enum(['true', 'false'], { description: 'Only jobs that have finished a step, or only the others' }),
+  ),
   held: Type.Optional(
     Type.Enum(['true', 'false'], { description: 'Only held jobs, also while they try again, or only the others' }),
   ),
@@ -50,6 +59,8 @@ export interface JobFilter {
   readonly error: string | null
   readonly waitsForMessage: boolean | null
   readonly hasFailureJob: boolean | null
+  readonly retryRisk: boolean | null
+  readonly hasFinishedSteps: boolean | null
   readonly held: boolean | null
   readonly minPriority: number
   readonly maxPriority: number
@@ -90,6 +101,8 @@ export function filterOf(query: FilterQuery, possible: readonly JobState[] = job
     error: error ?? null,
     waitsForMessage: query.waitsForMessage === undefined ? null : query.waitsForMessage === 'true',
     hasFailureJob: query.hasFailureJob === undefined ? null : query.hasFailureJob === 'true',
+    retryRisk: query.retryRisk === undefined ? null : query.retryRisk === 'true',
+    hasFinishedSteps: query.hasFinishedSteps === undefined ? null : query.hasFinishedSteps === 'true',
     held: query.held === undefined ? null : query.held === 'true',
     minPriority,
     maxPriority,
@@ -105,12 +118,9 @@ export function filterOf(query: FilterQuery, possible: readonly JobState[] = job
  */
 export function hasOnly(filter: JobFilter, most: 'states' | 'priorities'): boolean {
   const { name, group, unique, error, search, fromMs, toMs, minPriority, maxPriority } = filter
-  if (
-    (name ?? group ?? unique ?? error ?? search ?? filter.waitsForMessage ?? filter.hasFailureJob ?? filter.held) !==
-      null ||
-    fromMs > 0 ||
-    toMs < Number.MAX_SAFE_INTEGER
-  )
+  const flag =
+    filter.waitsForMessage ?? filter.hasFailureJob ?? filter.retryRisk ?? filter.hasFinishedSteps ?? filter.held
+  if ((name ?? group ?? unique ?? error ?? search ?? flag) !== null || fromMs > 0 || toMs < Number.MAX_SAFE_INTEGER)
     return false
   return most === 'priorities' || (minPriority === -limits.count && maxPriority === limits.count)
 }

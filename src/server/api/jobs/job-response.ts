@@ -16,6 +16,7 @@ import {
 } from '../../store/jobs/job.ts'
 import { causeOf, failedStepOf, jobErrorOf, reasonOfHold } from '../../store/jobs/job-error.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
+import { hasChildFailureJob } from '../../store/jobs/retry-risks.ts'
 import { failureUseOf } from '../../store/jobs/used-failures.ts'
 import type { StoreView } from '../../store/store.ts'
 import { quoted } from '../bodies/exact-body.ts'
@@ -75,6 +76,12 @@ export const JobResponse = Type.Object(
     failedStep: Type.Optional(Type.String({ description: 'The step in which that error has happened' })),
     hasFailureJob: Type.Optional(
       Type.Literal(true, { description: 'It has failed, and `onFailure` has added a job for it' }),
+    ),
+    hasChildFailureJob: Type.Optional(
+      Type.Literal(true, {
+        description:
+          'It has failed, and `onFailure` has added a job for a failed descendant, which a retry may run again',
+      }),
     ),
     isFailureUsed: Type.Optional(
       Type.Literal(true, {
@@ -187,6 +194,7 @@ export function jobJson(store: StoreView, queueName: string, job: Job, timeline:
     ...(runs.hasExpired && { expired: true }),
     ...(failedStep !== undefined && { failedStep }),
     ...(queue && hasFailureJob(job, queue.settings) && { hasFailureJob: true }),
+    ...(hasChildFailureJob(store.queues, job) && { hasChildFailureJob: true }),
     ...(failureUseOf(store.queues, job) !== undefined && { isFailureUsed: true }),
     history,
   } satisfies JobResponse)

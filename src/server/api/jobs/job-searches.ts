@@ -8,6 +8,7 @@ import { isHeld } from '../../store/jobs/holds.ts'
 import { isShelved, type Job } from '../../store/jobs/job.ts'
 import { jobErrorOf } from '../../store/jobs/job-error.ts'
 import type { JobTable } from '../../store/jobs/job-table.ts'
+import { hasRetryRisk } from '../../store/jobs/retry-risks.ts'
 import { waitsForMessage } from '../../store/jobs/waits.ts'
 import { Refusal } from '../http/problem.ts'
 import type { StreamSlots } from '../http/stream-slots.ts'
@@ -16,7 +17,7 @@ import { hasOnly, type JobFilter } from './job-filter.ts'
 import { type JobOrder, placeAfter, type ScanPlace, scanOf } from './job-scan.ts'
 import { isStartOrder, type StartOrder, scanOfLines } from './start-order.ts'
 import type { TextSearch } from './text-search.ts'
-import { backoffErrorsOf } from './timeline.ts'
+import { backoffErrorsOf, hasFinishedSteps } from './timeline.ts'
 
 const turnMs = 2
 /**
@@ -66,7 +67,8 @@ export class JobSearches {
     if (isLong) await this.#beginLong()
     try {
       let untilMs = await this.#turn(signal)
-      const found = this.#node.store.queues.get(queue)
+      const { queues } = this.#node.store
+      const found = queues.get(queue)
       if (found === undefined) return
       const { jobs, settings } = found
       const { deletedThrough } = jobs
@@ -76,6 +78,7 @@ export class JobSearches {
         if (performance.now() > untilMs) untilMs = await this.#turn(signal)
         if (job.sequence <= deletedThrough || !hasFields(job, filter)) continue
         if (filter.hasFailureJob !== null && hasFailureJob(job, settings) !== filter.hasFailureJob) continue
+        if (filter.retryRisk !== null && hasRetryRisk(queues, found, job) !== filter.retryRisk) continue
         for (const isMatch of filter.search === null || isCalled(job, filter.text)
           ? [true]
           : piecesOf(jobs, job, filter.search)) {
@@ -187,6 +190,7 @@ function hasFields(job: Job, filter: JobFilter): boolean {
     (group === null || job.group === group) &&
     (unique === null || job.details.unique === unique) &&
     (filter.waitsForMessage === null || waitsForMessage(job) === filter.waitsForMessage) &&
+    (filter.hasFinishedSteps === null || hasFinishedSteps(job) === filter.hasFinishedSteps) &&
     (filter.held === null || isHeld(job) === filter.held) &&
     (error === null || errorKindOf(job) === error)
   )

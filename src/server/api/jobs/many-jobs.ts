@@ -99,7 +99,7 @@ export function addManyJobs(route: AddRoute, context: ApiContext): void {
       id: 'retryJobs',
       summary: 'Try failed jobs again, and end the backoffs of jobs and steps',
       description:
-        'Without a filter, it concerns all of them. Of the failed jobs with one unique key, only the newest is retried. A failed child is skipped if its parent has ended or has read the failure. `hasFailureJob=false` leaves out the jobs for which `onFailure` has added a job. A filter needs cluster version 9.',
+        'Without a filter, it concerns all of them. Of the failed jobs with one unique key, only the newest is retried. A failed child is skipped if its parent has ended or has read the failure. `retryRisk=false` leaves out every job whose failure may have been compensated. A filter needs cluster version 9.',
     },
     handler('retry-jobs', (change, query) =>
       givenFilters(query).length === 0 ? change.retryAll() : change.retryMatching(filterOf(query, retryStates)),

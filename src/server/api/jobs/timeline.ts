@@ -3,6 +3,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { type Static, Type } from 'typebox'
+import { finishedStepIn } from '../../../common/job-words.ts'
 import { prefixes, type Records, type StepError, waitKinds } from '../../../common/workflow.ts'
 import { fieldsOf, parseJson } from '../../json/json.ts'
 import { unixMs } from '../../store/commands/fields.ts'
@@ -254,6 +255,13 @@ function countOf(count: unknown): number {
 /** Returns the fields `error` and `stack`, each only if its value is a string. */
 function textsOf(error: unknown, stack: unknown): Pick<TimelineItem, 'error' | 'stack'> {
   return { ...(typeof error === 'string' && { error }), ...(typeof stack === 'string' && { stack }) }
+}
+
+export function hasFinishedSteps({ details }: Job): boolean {
+  // Only the record of a sleep must be parsed, and it is short. The result of a step may have megabytes.
+  for (const [entry, json] of details.meta?.entries ?? [])
+    if (finishedStepIn(entry, json.length < 200 ? parseJson(json) : null) !== null) return true
+  return false
 }
 
 /** The last errors of the steps that are in a backoff. */

@@ -73,7 +73,7 @@ export function diagnoseQueue(
   queue: Queue,
   circumstances: QueueCircumstances,
 ): { readonly status: QueueStatus; readonly problems: readonly Problem[] } {
-  const described = describeQueues([queue], sessions, circumstances, queues.all())
+  const described = describeQueues(queues, sessions, circumstances, [queue])
   return { status: described[0] as QueueStatus, problems: queueProblems(described, queue.isPausedByRestore) }
 }
 

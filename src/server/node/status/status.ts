@@ -282,7 +282,7 @@ export class Status implements Duty {
         queues: queues.all().filter(({ isPausedByRestore }) => isPausedByRestore).length,
         schedules: schedules.pausedByRestoreCount,
       },
-      queues: brokenParts.run('status.queues', () => describeQueues(queues.all(), sessions, circumstances)) ?? [],
+      queues: brokenParts.run('status.queues', () => describeQueues(queues, sessions, circumstances)) ?? [],
     }
   }
 

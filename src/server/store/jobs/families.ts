@@ -87,6 +87,7 @@ export class Families {
   /** Children that wait for their own children. */
   readonly #blockedChildren = new Ordered<Job, ChildPlace>(byParent)
   readonly #shelvedChildren = new Ordered<Job, ChildPlace>(byParent)
+  readonly #riskyChildren = new Ordered<Job, ChildPlace>(byParent)
   readonly #total: Size
 
   constructor(total: Size) {
@@ -177,6 +178,8 @@ export class Families {
     if (isBlockedChild(next)) this.#blockedChildren.add(next as Job)
     if (isShelvedChild(old)) this.#shelvedChildren.remove(old as Job)
     if (isShelvedChild(next)) this.#shelvedChildren.add(next as Job)
+    if (isRiskyChild(old)) this.#riskyChildren.remove(old as Job)
+    if (isRiskyChild(next)) this.#riskyChildren.add(next as Job)
     if (this.#all.size === 0) return
     if (old?.details.parent?.isPinned) this.#countLink(old.details.parent.step, 1)
     if (next?.details.parent?.isPinned) this.#countLink(next.details.parent.step, -1)
@@ -208,6 +211,14 @@ export class Families {
   firstShelvedChildOf(family: number, sequence: number): Job | undefined {
     const child = this.#shelvedChildren.firstFrom({ family, sequence })
     return child?.details.parent?.family === family ? child : undefined
+  }
+
+  /** Yields the failed children that may have an `onFailure` job, or have children. See retry-risks.ts. */
+  *riskyChildrenOf(family: number | undefined): Generator<Job, void, undefined> {
+    for (const child of family === undefined ? [] : this.#riskyChildren.from({ family, sequence: 0 })) {
+      if (familyNumberOf(child) !== family) return
+      yield child
+    }
   }
 
   /** Returns the families and their links for a snapshot. Later changes do not affect the copy. */
@@ -277,6 +288,11 @@ function isOpenChild(job: Job | null): boolean {
 
 function isShelvedChild(job: Job | null): boolean {
   return job?.details.parent?.isPinned === true && isShelved(job)
+}
+
+function isRiskyChild(job: Job | null): boolean {
+  if (job?.state !== 'failed' || !job.details.parent?.isPinned) return false
+  return job.details.hasFailureJob !== false || job.details.family !== undefined
 }
 
 function byNumber(a: Pick<Entry, 'number'>, b: Pick<Entry, 'number'>): number {

@@ -340,7 +340,7 @@ test('"Run now" names the waits of many jobs, and does not end a wait that it ha
   assert.equal((await statesOf('hurried')).b, 'delayed')
 })
 
-test('"Retry" warns of jobs with an onFailure job, and can leave them out', { skip }, async (t) => {
+test('"Retry" leaves out jobs with an onFailure job, unless the person chooses them', { skip }, async (t) => {
   const queue = client.queue('refunded')
   const worker = queue.work(() => Promise.reject(new Error('no')), {
     slots: 3,
@@ -353,12 +353,44 @@ test('"Retry" warns of jobs with an onFailure job, and can leave them out', { sk
   await worker.stop()
   const page = await open(t, 'queues/refunded/jobs?state=failed')
   await press(page, 'Retry…')
-  await sees(page, 'For 1 job, onFailure has added a job')
+  await sees(page, 'For this job, onFailure has added a job')
+  await press(page, 'Retry 1 job')
+  await page.locator('dialog input:invalid').waitFor()
   await press(page, 'Back')
   await press(page, 'Retry: all that match…')
-  await page.getByLabel('Leave out the 1 job with an onFailure job').check()
-  await agree(page, 'Retry 2 jobs', 'Retried 1 job.')
+  await sees(page, 'Retry 1 of 2 jobs?')
+  await page.getByRole('dialog').getByRole('button', { name: 'Retry', exact: true }).click()
+  await sees(page, 'Retried 1 job.')
   assert.deepEqual(await statesOf('refunded'), { a: 'failed', b: 'waiting' })
+
+  await show(page, 'queues/refunded/jobs/a')
+  await sees(page, /Its onFailure job: \S+ of refunds, waiting/)
+  await page.getByRole('link', { name: /of refunds$/ }).click()
+  await page.waitForURL(/queues\/refunds\/jobs\/\d+-\d+/)
+  await show(page, 'queues/refunded/jobs?state=failed')
+  await press(page, 'Retry: all that match…')
+  await page.getByLabel('Retry 1 job despite this risk').check()
+  await press(page, 'Retry 1 job')
+  await until(async () => (await statesOf('refunded')).a === 'waiting')
+})
+
+test('"Cancel" names the finished steps of one job, and counts such jobs among many', { skip }, async (t) => {
+  const queue = client.queue('dropped')
+  await queue.add(1, { id: 'a', meta: { 'step:charge': {}, 'step:reserve': {} } })
+  await queue.add(1, { id: 'b' })
+  const page = await open(t, 'queues/dropped/jobs?state=waiting')
+  const says = async (button: string, text: string) => {
+    await press(page, button)
+    await page.getByRole('dialog').getByText(text).waitFor()
+    await press(page, 'Back')
+    await page.locator('dialog').waitFor({ state: 'detached' })
+  }
+  await says('Cancel: all that match…', 'The finished steps of 1 job stay done.')
+  await page.getByLabel('Select all on this page').check()
+  await says('Cancel: 2 selected', 'The finished steps of 1 job stay done.')
+  await show(page, 'queues/dropped/jobs/a')
+  await page.getByRole('heading', { name: 'a', exact: true }).waitFor()
+  await says('Cancel…', 'These finished steps stay done: charge, reserve.')
 })
 
 test('"Edit and retry" repeats only the failed step, unless the person starts over', { skip }, async (t) => {

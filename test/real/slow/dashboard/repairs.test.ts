@@ -90,17 +90,22 @@ test('every retry by id asks about a child whose failure its parent has used', {
   const dialog = page.getByRole('dialog')
   for (const button of ['Retry…', 'Edit and retry…']) {
     await press(page, button)
-    await dialog.getByText(/parent .*has ended or has used (the|its) failure/).waitFor()
+    await dialog.getByText(/parent .*has ended or has used its failure/).waitFor()
+    await dialog.locator('input:invalid').waitFor()
     await press(dialog, 'Back')
     await dialog.waitFor({ state: 'detached' })
   }
   await show(page, `queues/${parts.name}/jobs?state=failed`)
   await page.getByLabel('Select all on this page').check()
   await press(page, 'Retry: 2 selected')
-  await dialog.getByLabel('Leave out the 1 job with this risk').check()
-  await press(dialog, 'Retry 2 jobs')
+  await dialog.getByLabel('Also retry 1 job despite this risk').waitFor()
+  await press(dialog, 'Retry')
   await sees(page, 'Retried 1 job.')
   assert.deepEqual([(await parts.get(id))?.state, (await parts.get('plain'))?.state], ['failed', 'waiting'])
+  await press(page, 'Retry…')
+  await dialog.getByLabel('Retry 1 job despite this risk').check()
+  await press(dialog, 'Retry 1 job')
+  await until(async () => (await parts.get(id))?.state === 'waiting')
 })
 
 test('a retry stops if the parent ends while its question is open', { skip }, async (t) => {
@@ -130,5 +135,5 @@ test('a retry asks about a risk that the page does not show yet', { skip }, asyn
   await orders.remove('order')
   await page.reload()
   await press(page, 'Retry')
-  await page.getByRole('dialog').getByText('the parent has ended or has used the failure').waitFor()
+  await page.getByRole('dialog').getByText('The parent of this job has ended or has used its failure').waitFor()
 })

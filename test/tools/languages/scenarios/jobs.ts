@@ -100,6 +100,7 @@ export const jobs: Scenarios = {
     ;(await worker.next()).end('fail', { message: 'second', retryIn: 'never' })
     await assert.rejects(s.queue('result', { id: 'a' }), { message: /second/ })
     assertHas(await s.queue('retryAll', { filter: { hasFailureJob: false } }), { count: 0 })
+    assertHas(await s.queue('retryAll', { filter: { retryRisk: false } }), { count: 0 })
     assertHas(await s.queue('retryAll', { filter: {} }), { count: 1, withFailureJob: 1 })
     ;(await worker.next()).end('return')
     assert.equal(await s.queue('result', { id: 'a' }), null)

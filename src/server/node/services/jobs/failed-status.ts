@@ -1,57 +1,63 @@
 // Describes failed jobs for the status, so that it never advises retrying a job whose failure was compensated, such as
-// by a refund. A refund may come from the parent of a failed child, or from the `onFailure` job of the failed job or of
-// one of its children. The cost does not grow with the jobs, because only the oldest and the newest failures of each
-// queue are read.
+// by a refund. The cost does not grow with the jobs, because only the oldest and the newest failures of each queue are
+// read. If that leaves some out, the advised retry has the filter `retryRisk`, which checks every job.
 
 import { hasFailureJob } from '../../../store/jobs/failure-mark.ts'
-import { type Job, lastEndOf } from '../../../store/jobs/job.ts'
+import { type Job, lastEndOf, type Parent } from '../../../store/jobs/job.ts'
 import type { Queue } from '../../../store/jobs/queue.ts'
+import { hasChildFailureJob, hasRetryRisk, type RelatedJobs } from '../../../store/jobs/retry-risks.ts'
 import { failureUseOf } from '../../../store/jobs/used-failures.ts'
 import type { QueueStatus } from '../../contract.ts'
 import { firstJobs } from './job-waits.ts'
 
 export type FailedStatus = Pick<
   QueueStatus,
-  'ignoredFailures' | 'failureJobs' | 'failedChildrenOf' | 'hasRestoredFailure'
+  'ignoredFailures' | 'failureJobs' | 'failedChildrenOf' | 'safeRetries' | 'safeParentsIn' | 'hasRestoredFailure'
 >
 
-/** Limit for the number of ancestors that are visited, because children can nest without a limit. */
-const maxDepth = 20
+/** Limit for the number of ancestors or descendants that are read for one job. */
+const maxRelatives = 100
 
-/** Describes the failed jobs of each queue that has any. Attempts up to `beginningIndex` ran before a restore. */
-export function describeFailed(all: readonly Queue[], beginningIndex: number): ReadonlyMap<Queue, FailedStatus> {
-  const samples = all
-    .filter(({ jobs }) => jobs.byState.failed.size > 0)
-    .map((queue) => [queue, sampleOf(queue)] as const)
-  const queues = new Map(samples.length === 0 ? [] : all.map((queue) => [queue.name, queue]))
-  const aboveFailureJobs = new Set<string>()
-  for (const [{ settings }, sample] of samples)
-    for (const job of sample) if (hasFailureJob(job, settings)) addAncestors(queues, job, aboveFailureJobs)
-  return new Map(
-    samples.map(([queue, sample]) => {
-      const { name, jobs, settings } = queue
-      const children = sample.filter(({ details }) => details.parent?.isPinned)
-      const needed = children.filter((child) => failureUseOf(queues, child) !== 'parent-ended')
-      // Count the failed children whose parent has ended. `releasedFailures` counts only those already detached from
-      // their parent. Add the sampled children that are still attached, such as those of a temporarily cancelled
-      // parent.
-      const ignoredFailures = jobs.releasedFailures + children.length - needed.length
-      const parents = needed[0]?.details.parent?.queue
-      const isAbove = aboveFailureJobs.has(name) || (parents !== undefined && aboveFailureJobs.has(parents))
-      const mayHaveOwn =
-        settings.onFailure !== null ||
-        sample.length < jobs.byState.failed.size ||
-        sample.some((job) => hasFailureJob(job, settings))
-      const hasRestoredFailure = sample.some(({ runs }) => (lastEndOf(runs)?.token ?? Infinity) <= beginningIndex)
-      const status: FailedStatus = {
-        ...(ignoredFailures > 0 && { ignoredFailures }),
-        ...((isAbove || mayHaveOwn) && { failureJobs: isAbove ? 'of-children' : 'possible' }),
-        ...(parents !== undefined && { failedChildrenOf: parents }),
-        ...(hasRestoredFailure && { hasRestoredFailure }),
-      }
-      return [queue, status]
-    }),
-  )
+/** Describes the failed jobs of a queue. Attempts up to `beginningIndex` ran before a restore. */
+export function describeFailed(queues: RelatedJobs, queue: Queue, beginningIndex: number): FailedStatus | undefined {
+  const { jobs, settings } = queue
+  if (jobs.byState.failed.size === 0) return undefined
+  const sample = sampleOf(queue)
+  const children = sample.filter(({ details }) => details.parent?.isPinned)
+  const needed = children.filter((child) => failureUseOf(queues, child) !== 'parent-ended')
+  // Count the failed children whose parent has ended. `releasedFailures` counts only those already detached from their
+  // parent. Add the sampled children that are still attached, such as those of a temporarily cancelled parent.
+  const ignoredFailures = jobs.releasedFailures + children.length - needed.length
+  const parents = needed[0]?.details.parent?.queue
+  const own = sample.map((job) => ({ queue, job }))
+  const ancestors = needed.flatMap((child) => topFailureAbove(queues, child) ?? [])
+  const verdicts = own.map((failure) => isSafe(queues, failure))
+  const isPartial = sample.length < jobs.byState.failed.size || verdicts.includes(null)
+  const safeParentsIn = ancestors.find((failure) => isSafe(queues, failure))?.queue.name
+  const isAbove =
+    needed.some((child) => hasFailureJob(child, settings)) ||
+    [...own, ...ancestors].some(({ job }) => hasChildFailureJob(queues, job, maxRelatives))
+  const mayHaveOwn = settings.onFailure !== null || isPartial || sample.some((job) => hasFailureJob(job, settings))
+  const hasRestoredFailure = sample.some(({ runs }) => (lastEndOf(runs)?.token ?? Infinity) <= beginningIndex)
+  return {
+    ...(ignoredFailures > 0 && { ignoredFailures }),
+    ...((isAbove || mayHaveOwn) && { failureJobs: isAbove ? 'of-children' : 'possible' }),
+    ...(parents !== undefined && { failedChildrenOf: parents }),
+    ...(!verdicts.includes(true) && { safeRetries: isPartial ? 'unknown' : 'none' }),
+    ...(safeParentsIn !== undefined && { safeParentsIn }),
+    ...(hasRestoredFailure && { hasRestoredFailure }),
+  }
+}
+
+interface Failure {
+  readonly queue: Queue
+  readonly job: Job
+}
+
+/** Whether a retry with `retryRisk=false` would take the job. Null if it has too many descendants to tell. */
+function isSafe(queues: RelatedJobs, { queue, job }: Failure): boolean | null {
+  const hasRisk = hasRetryRisk(queues, queue, job, maxRelatives)
+  return hasRisk === null ? null : !hasRisk && queue.mayRetry(job)
 }
 
 /** Returns a bounded sample of the queue's failed jobs: the oldest and the newest. */
@@ -62,11 +68,15 @@ function sampleOf({ jobs }: Queue): readonly Job[] {
   return next === undefined ? oldest : [...oldest, ...failed.from(next)]
 }
 
-/** Adds to `names` the queues of this child job's ancestors, because retrying an ancestor would run the child again. */
-function addAncestors(queues: ReadonlyMap<string, Queue>, child: Job, names: Set<string>): void {
-  let place = child.details.parent
-  for (let depth = 0; place?.isPinned && depth < maxDepth; depth++) {
-    names.add(place.queue)
-    place = queues.get(place.queue)?.jobs.get(place.id)?.details.parent
+/** Returns the highest ancestor that has failed together with this child. That is the job to retry. */
+function topFailureAbove(queues: RelatedJobs, child: Job): Failure | undefined {
+  let top: Failure | undefined
+  for (let depth = 0; depth < maxRelatives; depth++) {
+    const place: Parent | undefined = (top?.job ?? child).details.parent
+    const queue = place?.isPinned ? queues.get(place.queue) : undefined
+    const job = place && queue?.jobs.get(place.id)
+    if (queue === undefined || job?.state !== 'failed') break
+    top = { queue, job }
   }
+  return top
 }

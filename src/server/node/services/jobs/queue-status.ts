@@ -24,18 +24,17 @@ export interface QueueCircumstances {
 
 /**
  * Returns the status of each queue: first the queues that need attention, then those that have work. Ties keep their
- * order. `all` is every queue of the store, used to find the parents and children of failed jobs.
+ * order. `queues` limits the answer to some of the store's queues.
  */
 export function describeQueues(
-  queues: readonly Queue[],
+  all: StoreView['queues'],
   sessions: StoreView['sessions'],
   { unixMs, beginningIndex }: QueueCircumstances,
-  all = queues,
+  queues: readonly Queue[] = all.all(),
 ): readonly QueueStatus[] {
   const reads = { leftBytes: limits.metaBytes }
-  const failed = describeFailed(all, beginningIndex)
   const described = queues.map((queue) =>
-    describeQueue(queue, sessions, { unixMs, reads, ofFailed: failed.get(queue) }),
+    describeQueue(queue, sessions, { unixMs, reads, ofFailed: describeFailed(all, queue, beginningIndex) }),
   )
   const holdingBack = new Map<string, string>()
   const hasParents = described.some(({ blocked }) => blocked > 0)

@@ -6,14 +6,25 @@ import type { QueueStatus } from '../../contract.ts'
  * Returns advice on how to retry a queue's failed jobs. It never suggests a retry by id, which could rerun a child job
  * whose failure the parent has already handled. Such a retry would not resume a failed parent either.
  */
-export function retryAdvice({ name, failedChildrenOf: parents, failureJobs }: QueueStatus): string {
-  if (failureJobs === 'of-children')
-    return 'For some failed children, onFailure has added a job, such as a refund. The retry of a parent runs its failed children again, so check them first.'
-  const safely = (queue: string) => `\`raft-sidecar retry ${queue} --all --no-has-failure-job\``
+export function retryAdvice({ name, failedChildrenOf, failureJobs, safeRetries, safeParentsIn }: QueueStatus): string {
+  const safely = (queue: string) => `\`raft-sidecar retry ${queue} --all --no-retry-risk\``
   const own = failureJobs === undefined ? `\`raft-sidecar retry ${name} --all\`` : safely(name)
-  const flag =
-    'The last flag leaves out jobs for which onFailure has added a job, such as a refund. Check that each of those is settled before you delete it with `cancel`.'
-  if (parents === undefined)
-    return `To try the failed jobs again, run ${own}.${failureJobs === undefined ? '' : ` ${flag}`}`
-  return `For children, retry their parents when these have failed: ${safely(parents)}. ${flag} For other jobs, run ${own}. A child counts until its parent is done, cancelled or deleted.`
+  const hasFlag = safeParentsIn !== undefined || (safeRetries === undefined && failureJobs !== undefined)
+  const settle = 'Check that such a job is settled before you delete it with `cancel`.'
+  return [
+    safeParentsIn !== undefined && `For children, retry their parents: ${safely(safeParentsIn)}.`,
+    safeRetries === undefined &&
+      `To try the ${safeParentsIn === undefined ? 'failed' : 'other'} jobs again, run ${own}.`,
+    hasFlag &&
+      `--no-retry-risk leaves out each job whose failure may have been compensated, such as by a refund. ${settle}`,
+    safeRetries === 'none' &&
+      !hasFlag &&
+      `No job can be retried safely: onFailure or a parent may have compensated its failure, or its unique key is in use. ${settle}`,
+    safeRetries === 'unknown' &&
+      `The status cannot read this many failures, so it cannot tell whether a job of ${name} is safe to retry. \`raft-sidecar jobs ${name} --state failed --no-retry-risk\` lists those that are.`,
+    failedChildrenOf !== undefined &&
+      `A child counts until its parent in ${failedChildrenOf} is done, cancelled or deleted.`,
+  ]
+    .filter(Boolean)
+    .join(' ')
 }

@@ -25,7 +25,7 @@ function working(slots: number, changed: SomeQueueSettings = {}): DrivenStore {
 function storeOf({ store: { queues, sessions, schedules }, timestampMs }: DrivenStore) {
   return {
     ...store,
-    queues: describeQueues(queues.all(), sessions, { unixMs: timestampMs, beginningIndex: 0 }),
+    queues: describeQueues(queues, sessions, { unixMs: timestampMs, beginningIndex: 0 }),
     schedules: new ScheduleWatch(new DueTimes()).describe(schedules, 0, timestampMs),
   }
 }
@@ -36,6 +36,18 @@ function said(kit: DrivenStore): string {
   const problems = findProblems(status, settings).map((problem) => `${problem.name}: ${sentencesOf(problem)}`)
   assert.doesNotMatch(JSON.stringify(status), /secret/)
   return [String(status.store.queues[0]?.waitReason), ...problems].join(' ')
+}
+
+function problemOf({ store, timestampMs }: DrivenStore, name: string) {
+  const queue = store.queues.get(name) ?? assert.fail()
+  return diagnoseQueue(store, queue, { unixMs: timestampMs, beginningIndex: 0 }).problems[0] ?? assert.fail()
+}
+
+function assertNoRetry(kit: DrivenStore, queue: string, reason: RegExp): void {
+  const { next, remedies } = problemOf(kit, queue)
+  assert.match(String(next), reason)
+  assert.doesNotMatch(String(next), /raft-sidecar retry/)
+  assert.deepEqual(remedies, [{ action: 'show-jobs', queue, state: 'failed' }])
 }
 
 function addMany(kit: DrivenStore, count: number, group: string): void {
@@ -126,12 +138,22 @@ test('the advice for a failed child names the retry of its parent, until that no
   kit.finish('secret', 'blocked')
   kit.transact([{ op: 'finish', queue: 'parts', id, token, outcome: 'failed' }])
   const remedies = () => findProblems(nodeStatus({ store: storeOf(kit) }), settings).flatMap((each) => each.remedies)
-  assert.match(
-    said(kit),
-    /parts has 1 failed job.*retry their parents.*`raft-sidecar retry q --all --no-has-failure-job`/,
+  assert.doesNotMatch(said(kit), /raft-sidecar retry q/, 'The parent still runs')
+  assert.deepEqual(
+    remedies().map((remedy) => remedy?.queue),
+    ['parts', 'parts'],
   )
+  kit.configure({ attempts: 1 })
+  kit.finish('secret', 'failed')
+  assert.match(
+    String(problemOf(kit, 'parts').next),
+    /retry their parents.*`raft-sidecar retry q --all --no-retry-risk`/,
+  )
+  assert.doesNotMatch(String(problemOf(kit, 'parts').next), /retry parts/)
   assert.doesNotMatch(said(kit), /retry \w+ ID/)
-  assert.deepEqual(remedies().at(-1), { action: 'retry-failed', queue: 'q' })
+  assert.deepEqual(problemOf(kit, 'parts').remedies?.at(-1), { action: 'retry-failed', queue: 'q' })
+  kit.run({ op: 'retry-job', queue: 'q', id: 'secret' })
+  kit.pass(minuteMs)
   kit.finish('secret')
   assert.equal(said(kit), 'null')
 })
@@ -159,7 +181,7 @@ test('failed children of done or cancelled parents cause no warning, and hide no
   assert.equal(said(kit), 'null')
   assert.match(storeMetrics(storeOf(kit)), /^raft_sidecar_queue_ignored_failed_jobs\{queue="parts"\} 50$/m)
   failChild(kit, 'open')
-  assert.match(said(kit), /parts has 1 failed job, and 50 more whose parent has ended\..*retry their parents/)
+  assert.match(said(kit), /parts has 1 failed job, and 50 more whose parent has ended\..*until its parent in q is done/)
 })
 
 test('the advice leaves out the jobs for which onFailure has added a job, also after the setting is removed', () => {
@@ -167,13 +189,37 @@ test('the advice leaves out the jobs for which onFailure has added a job, also a
   failChild(kit, 'a')
   kit.finish('a', 'failed')
   kit.configure({ onFailure: null })
-  const store = storeOf(kit)
-  for (const name of ['q', 'parts']) {
-    const queues = store.queues.filter((queue) => queue.name === name)
-    const [problem] = findProblems(nodeStatus({ store: { ...store, queues } }), settings)
-    assert.match(String(problem?.next), /`raft-sidecar retry q --all --no-has-failure-job`/)
-    assert.doesNotMatch(String(problem?.next), /retry q --all`| ID`/)
-  }
+  for (const name of ['q', 'parts']) assertNoRetry(kit, name, /No job can be retried safely/)
+  fail(kit, 'b')
+  assert.match(String(problemOf(kit, 'q').next), /`raft-sidecar retry q --all --no-retry-risk`/)
+  assert.doesNotMatch(String(problemOf(kit, 'q').next), /retry q --all`| ID`/)
+})
+
+function fail(kit: DrivenStore, id: string, job: Partial<AddJob> = {}): void {
+  kit.pass(minuteMs)
+  kit.add(id, job)
+  kit.finish(id, 'failed')
+  kit.pass(minuteMs)
+}
+
+test('the status says when it has not read all failures, and then advises only a retry that checks each job', () => {
+  const kit = working(1, { attempts: 1 })
+  const refunded = { settings: { onFailure: { queue: 'refunds' } } }
+  for (let n = 0; n < 40; n++) fail(kit, `a${n}`, refunded)
+  assertNoRetry(kit, 'q', /No job can be retried safely/)
+  fail(kit, 'one more', refunded)
+  assertNoRetry(kit, 'q', /cannot tell.*`raft-sidecar jobs q --state failed --no-retry-risk`/)
+
+  const hidden = working(1, { attempts: 1 })
+  for (let n = 0; n <= 40; n++) fail(hidden, `a${n}`, n === 20 ? refunded : {})
+  assert.match(String(problemOf(hidden, 'q').next), /`raft-sidecar retry q --all --no-retry-risk`/)
+})
+
+test('the status advises no retry of a job whose unique key is in use', () => {
+  const kit = working(1, { attempts: 1 })
+  fail(kit, 'a', { unique: 'key' })
+  kit.add('b', { unique: 'key', delayMs: hourMs })
+  assertNoRetry(kit, 'q', /unique key is in use/)
 })
 
 test('the failed child of a job that the failure of its own parent has cancelled causes no warning', () => {
@@ -190,7 +236,7 @@ test('the failed child of a job that the failure of its own parent has cancelled
   assert.match(said(kit), /parts has 1 failed job/)
   kit.finish('a', 'failed')
   assert.equal(kit.store.queues.get('boxes')?.jobs.get(box)?.state, 'cancelled')
-  assert.match(said(kit), /q has 1 failed job.*`raft-sidecar retry q --all --no-has-failure-job`/)
+  assert.match(said(kit), /q has 1 failed job.*No job can be retried safely/)
   assert.doesNotMatch(said(kit), /parts/)
 })
 
@@ -198,13 +244,11 @@ test('the status advises no retry of a parent if onFailure has added a job for i
   const kit = working(1, { attempts: 1 })
   failChild(kit, 'a', { settings: { onFailure: { queue: 'refunds' } } })
   kit.finish('a', 'failed')
-  for (const name of ['q', 'parts']) {
-    const queue = kit.store.queues.get(name) ?? assert.fail()
-    const [problem] = diagnoseQueue(kit.store, queue, { unixMs: kit.timestampMs, beginningIndex: 0 }).problems
-    assert.match(String(problem?.next), /For some failed children, onFailure has added a job/)
-    assert.doesNotMatch(String(problem?.next), /raft-sidecar retry/)
-    assert.deepEqual(problem?.remedies, [{ action: 'show-jobs', queue: name, state: 'failed' }])
-  }
+  for (const name of ['q', 'parts']) assertNoRetry(kit, name, /No job can be retried safely/)
+  assert.deepEqual(
+    storeOf(kit).queues.flatMap(({ failureJobs }) => failureJobs ?? []),
+    ['of-children', 'of-children'],
+  )
 })
 
 test('a queue is full exactly when it refuses a job like its others, and a schedule that it holds back says so', () => {

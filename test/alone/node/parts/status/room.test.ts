@@ -15,7 +15,7 @@ const minuteMs = 60_000
 
 function statusOf({ kit: { store, timestampMs } }: SmallStore) {
   const { sizeBytes, maxBytes, isBeyondReserve, queues, sessions } = store
-  const described = describeQueues(queues.all(), sessions, { unixMs: timestampMs, beginningIndex: 0 })
+  const described = describeQueues(queues, sessions, { unixMs: timestampMs, beginningIndex: 0 })
   return {
     ...emptyStore,
     sizeBytes,

@@ -54,7 +54,7 @@ function queuesAfter(ms: number, { slots = 9, group, failures = 0, ...changed }:
     const retryInMs = left === 1 ? 10 * minuteMs : 0
     driven.transact([{ op: 'finish', id, token: runs.token, outcome: 'failed', error: 'secret', retryInMs }])
   }
-  return describeQueues(queues.all(), sessions, { unixMs: driven.timestampMs + ms, beginningIndex: 0 })
+  return describeQueues(queues, sessions, { unixMs: driven.timestampMs + ms, beginningIndex: 0 })
 }
 
 const troubles: Readonly<Record<string, readonly [Setup, afterMs: number, RegExp]>> = {
@@ -111,7 +111,7 @@ test('a queue whose workers ask for their jobs has workers, until they are silen
   const take = (count: number) => kit.transact([{ op: 'take', queue: 'q', session: 's', count }])
   const after = (ms: number) =>
     problemsOf({
-      queues: describeQueues(kit.store.queues.all(), kit.store.sessions, {
+      queues: describeQueues(kit.store.queues, kit.store.sessions, {
         unixMs: kit.timestampMs + ms,
         beginningIndex: 0,
       }),
@@ -255,7 +255,7 @@ function working(slots: number): DrivenStore {
 
 /** The wait reason of the queue, and the problems after this time. */
 function waitIn({ store: { queues, sessions }, timestampMs }: DrivenStore, afterMs: number): string {
-  const described = describeQueues(queues.all(), sessions, { unixMs: timestampMs + afterMs, beginningIndex: 0 })
+  const described = describeQueues(queues, sessions, { unixMs: timestampMs + afterMs, beginningIndex: 0 })
   return `${described[0]?.waitReason} ${problemsOf({ queues: described })}`
 }
 
@@ -386,10 +386,10 @@ test('a log whose time is ahead is reported without any queue or schedule, with 
 })
 
 test('a full store advises no retry of jobs for which onFailure has added a job', () => {
-  const advice = (failureJobs: 'possible' | 'of-children') => {
-    const queues = [queue('mails', { bytes: { ...noBytes, failed: 100_000 }, failureJobs })]
+  const advice = (failed: Pick<QueueStatus, 'failureJobs' | 'safeRetries'>) => {
+    const queues = [queue('mails', { bytes: { ...noBytes, failed: 100_000 }, ...failed })]
     return problemsOf({ sizeBytes: 100_000, maxBytes: 100_000, queues })
   }
-  assert.match(advice('possible'), /^store-full: .*retry mails --all --no-has-failure-job`/)
-  assert.doesNotMatch(advice('of-children'), /raft-sidecar retry/)
+  assert.match(advice({ failureJobs: 'possible' }), /^store-full: .*retry mails --all --no-retry-risk`/)
+  assert.doesNotMatch(advice({ failureJobs: 'of-children', safeRetries: 'none' }), /raft-sidecar retry/)
 })

@@ -1,4 +1,4 @@
-// What `retry` by id says about a failure that may have been compensated.
+// What `retry` and `job` say about a failure that may have been compensated.
 
 import assert from 'node:assert/strict'
 import { it, type TestContext } from 'node:test'
@@ -79,4 +79,55 @@ it('`retry` by id names the risk of a child whose parent has used its failure, a
   await ok('send', 'caught', 'w', 'closed')
   await shows('ok')
   assert.equal((await reached('parcels', 'failed')).isFailureUsed, true)
+})
+
+it('every retry knows the risk of a job whose grandchild has an `onFailure` job', async (t) => {
+  const client = createClient({ url: cluster().get('n1').apiUrl, onError: () => {} })
+  t.after(() => client.close())
+  const quietly = { slots: 10, stopOnSignals: false, onError: () => {} }
+  await ok('queue', 'leaves', '--on-failure', 'refunds')
+  for (const queue of ['leaves', 'plain-leaves']) client.queue(queue).work(failForGood, quietly)
+  client.queue<string>('twigs').work(({ data }, { children }) => children('leaf', [{ queue: data, data }]), quietly)
+  const trees = client.queue('trees')
+  trees.work(({ data }, { children }) => children('twig', [{ queue: 'twigs', data }]), quietly)
+  await trees.add('leaves', { id: 'refunded' })
+  await assertRetryWarns('trees', 'refunded', /For a failed child of this job, onFailure has added a job/)
+  await trees.add('plain-leaves', { id: 'plain' })
+  await until(async () => (await trees.info()).failed === 2)
+  await trees.configure({ paused: true })
+
+  const declined = await runAt(cluster().get('n1').apiUrl, ['retry', 'trees', '--all'], { confirm: async () => false })
+  assert.match(declined.stderr, /Nothing was changed.*--no-retry-risk/)
+  assert.deepEqual(await items('retry', 'trees', '--all', '--no-retry-risk'), [{ count: 1 }])
+  assert.equal((await trees.get('refunded'))?.state, 'failed')
+  const script = await run('retry', 'trees', '--all', '--no-has-failure-job')
+  assert.match(script.stdout, /^1 job of trees will be tried again/)
+  assert.match(script.stderr, /^Warning: For 1 job of trees.*--no-retry-risk/)
+})
+
+it('`job` names the `onFailure` job of the last failure, with its state', async (t) => {
+  const client = createClient({ url: cluster().get('n1').apiUrl, onError: () => {} })
+  t.after(() => client.close())
+  const [queue, letters] = [client.queue('linked'), client.queue<{ id: string }>('letters')]
+  await queue.configure({ onFailure: { queue: 'letters' } })
+  queue.work(failForGood, { slots: 10, stopOnSignals: false, onError: () => {} })
+  const ids = ['a', 'A', 'say "\\n" Müller', 'x'.repeat(190), 'x'.repeat(200)]
+  for (const id of ids) await queue.add({ id: 'a' }, { id })
+  await until(async () => (await letters.info()).waiting === ids.length)
+  for await (const { id, data } of letters.list())
+    assert.match(
+      await ok('job', 'linked', String(data?.id)),
+      new RegExp(`^Failure job +${id} of letters, waiting$`, 'm'),
+    )
+
+  const failureJob = async () => (await items('job', 'linked', 'a'))[0].failureJob
+  const first = await failureJob()
+  await queue.retry('a')
+  await until(async () => (await letters.info()).waiting > ids.length)
+  letters.work(() => {}, { stopOnSignals: false })
+  await until(async () => (await letters.info()).done > ids.length)
+  const second = await failureJob()
+  assert.deepEqual([second.id === first.id, second.state], [false, 'done'])
+  await letters.remove(second.id)
+  assert.match(await ok('job', 'linked', 'a'), /^Failure job +not found/m)
 })

@@ -126,13 +126,13 @@ it('`retry --all` asks a person about jobs with an `onFailure` job, and tells a 
         return agrees
       },
     })
-  assert.match((await answered(false)).stderr, /Nothing was changed.*--no-has-failure-job/)
+  assert.match((await answered(false)).stderr, /Nothing was changed.*--no-retry-risk/)
   assert.match(
     (await answered(false, '--no-has-failure-job')).stdout,
     /^0 jobs of refunded.*`raft-sidecar jobs refunded --has-failure-job` lists/,
   )
   assert.deepEqual(questions, [
-    'For 1 job of refunded, onFailure has added a job, whose work a retry does not undo. Continue?',
+    'For 1 job of refunded, onFailure or a parent may have compensated the failure, such as by a refund. A retry does not undo that. Continue?',
   ])
   assert.match((await answered(true)).stdout, /For 1 of them, onFailure has added a job/)
   await reached('refunded', 'failed')
@@ -161,4 +161,19 @@ it('`run-now --all` asks a person before a wait for a message times out, and tel
   assert.match((await answered(true)).stdout, /1 of them waited for a message/)
   await work(t, 'script', 'delayed', (_, { waitFor }) => waitFor('paid', { timeout: '1d' }))
   assert.deepEqual(await items('run-now', 'script', '--all'), [{ count: 1, messageWaits: 1 }])
+})
+
+it('`cancel` names the finished steps of one job, and counts such jobs among many', async (t) => {
+  await work(t, 'dropped', 'delayed', async ({ id }, { step, sleep, waitFor }) => {
+    if (id !== 'rested') await step('charge', () => ({ until: 'x'.repeat(id === 'long' ? 500 : 1) }))
+    await sleep('rest', '0s')
+    await waitFor('paid', { timeout: '1d' })
+  })
+  for (const id of ['rested', 'long', 'short']) await ok('enqueue', 'dropped', '1', '--id', id)
+  await ok('enqueue', 'dropped', '1', '--name', 'named')
+  await until(async () => (await items('jobs', 'dropped', '--state', 'delayed', '--waits-for-message')).length === 5)
+  assert.match(await ok('cancel', 'dropped', 'w'), /^These finished steps stay done: charge\. .*neither a catch/m)
+  assert.deepEqual(await items('cancel', 'dropped', '--name', 'named'), [{ count: 1, withFinishedSteps: 1 }])
+  assert.match(await ok('cancel', 'dropped', '--state', 'delayed'), /^Cancelled 3 .*\n2 jobs had finished steps/)
+  assert.doesNotMatch(await ok('cancel', 'dropped', '--state', 'cancelled'), /steps/)
 })
