@@ -135,7 +135,7 @@ export class Instances {
    * Returns the status of the application's instances: versions, differences and repairs. Null without an application.
    */
   describe(nowMs: number): MachineStatus | null {
-    const { store, members, options } = this.#core
+    const { store, options } = this.#core
     if (options.delivery === null) return null
     const { version } = this
     const all = this.all(nowMs)
@@ -145,7 +145,7 @@ export class Instances {
       all.map(({ report }) => report?.knownVersion ?? 1),
       version,
     )
-    const instances = store.application.instances.filter(({ member }) => members.some(({ id }) => id === member))
+    const instances = this.#records
     const clearedIndex = largestOf(
       instances.map((instance) => instance.clearedIndex),
       0,
@@ -163,11 +163,17 @@ export class Instances {
     }
   }
 
+  /** The store's records about the current members. None after a start, while they may be outdated. */
+  get #records(): readonly AppInstance[] {
+    const { store, members, gate } = this.#core
+    if (gate.mayBeOutdated) return []
+    return store.application.instances.filter(({ member }) => members.some(({ id }) => id === member))
+  }
+
   /** The status of each current member whose application instance is recorded as differing from other instances. */
   get #findings(): readonly FindingStatus[] {
-    const { store, members, gate } = this.#core
-    return (gate.isCompared ? store.application.instances : []).flatMap(({ member, finding }) => {
-      if (finding === null || !members.some(({ id }) => id === member)) return []
+    return (this.#core.gate.isCompared ? this.#records : []).flatMap(({ member, finding }) => {
+      if (finding === null) return []
       const { by, index, others, isOutvoted, isDeterministic, isSetAside, copiedFrom, facesCopies } = finding
       const names = { member: nodeName(member), others: others.map(nodeName) }
       const source = copiedFrom === undefined ? {} : { copiedFrom: nodeName(copiedFrom) }

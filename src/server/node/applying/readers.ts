@@ -17,7 +17,7 @@ import type { Proposals } from '../writes/proposals.ts'
 import type { Routing } from '../writes/routing.ts'
 
 type Uses = CoreWith<
-  'brokenParts' | 'configurations' | 'connectedMembers' | 'guard' | 'raft' | 'schedule' | 'state' | 'store',
+  'brokenParts' | 'configurations' | 'connectedMembers' | 'gate' | 'guard' | 'raft' | 'schedule' | 'state' | 'store',
   'clock' | 'delivery' | 'listener' | 'observer' | 'storage' | 'transport'
 >
 
@@ -185,6 +185,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
     }
     this.#reads.barrier('store', Number.POSITIVE_INFINITY, 'read-index').then(
       () => {
+        this.#core.gate.mayBeOutdated = false
         become('done')
         if (this.isCaughtUp) this.#core.guard(() => this.#followStore())
       },

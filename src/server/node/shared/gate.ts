@@ -51,6 +51,8 @@ export class Gate {
    */
   #watch: Watch | null = null
   #closedTurns = 0
+  /** True from the start until the store has caught up. Until then, it may hold findings that have ended long ago. */
+  mayBeOutdated = true
 
   constructor(core: Uses) {
     this.#core = core
@@ -73,6 +75,11 @@ export class Gate {
   get isClosed(): boolean {
     const hasFindings = this.#core.store.application.instances.length > 0
     return hasFindings && this.isCompared && this.instance.finding?.isSetAside === true
+  }
+
+  /** Whether new commands and barriers are refused. Under a finding that may have ended, they wait for the store. */
+  get refusesRequests(): boolean {
+    return this.isClosed && !this.mayBeOutdated
   }
 
   /**
@@ -115,7 +122,10 @@ export class Gate {
 
   /** Returns the error for a request while the application is out of service. `attempt` is a verb, such as "read". */
   refusal(attempt: string): [code: 'set-aside', message: string] {
-    const why = `the application of ${nodeName(this.#core.options.id)} differs from the majority, and is set aside`
+    const state = this.mayBeOutdated
+      ? 'was set aside, and its node has not caught up since its start'
+      : 'differs from the majority, and is set aside'
+    const why = `the application of ${nodeName(this.#core.options.id)} ${state}`
     return ['set-aside', `Cannot ${attempt}: ${why}. Use another node, and run \`raft-sidecar why\``]
   }
 

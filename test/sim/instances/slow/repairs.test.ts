@@ -6,6 +6,7 @@ import { decodeState } from '../../invariants/state-text.ts'
 import type { Scene } from '../../scene.ts'
 import { isFlawed } from '../../world/application.ts'
 import {
+  command,
   findingOf,
   type Host,
   play,
@@ -135,4 +136,35 @@ test('a repair helps an application that refuses the snapshot of its node', asyn
       assert.equal(scene.result(leader.node?.repair(stuck.id, namesSource ? leader.id : null, 15_000)).state, 'done')
       assert.deepEqual([stuck.app.position, stuck.hasFlawedSnapshot], [index, false])
     })
+})
+
+test('a restarted node refuses requests and reports a finding from its snapshot only if that finding still holds', async () => {
+  for (const end of ['repair', 'accept', 'none'] as const)
+    for (const how of ['stop', 'crash'] as const)
+      await play({}, (scene, leader, wrong, other) => {
+        const cutOff = (isCut: boolean) => {
+          for (const { id } of [leader, other]) scene.network.block(id, wrong.id, isCut)
+        }
+        setAside(scene, wrong)
+        scene.result(wrong.node?.takeSnapshot())
+        if (end === 'repair') scene.result(wrong.node?.repair(wrong.id, null, 20_000))
+        if (end === 'accept') scene.result(wrong.node?.accept(wrong.id, 20_000))
+        cutOff(true)
+        restart(scene, wrong, how)
+        scene.until('the store has loaded the snapshot', () => wrong.isSetAside)
+        const node = wrong.node ?? assert.fail()
+        const { findings, repairs } = node.status().machine ?? assert.fail()
+        assert.deepEqual([findings, repairs], [[], []])
+        const requests = Promise.allSettled([
+          node.readBarrier('application', 20_000, 'read-index'),
+          ...(end === 'repair'
+            ? [node.propose(command(), 20_000), node.proposeBatch([command()], 'applied', 20_000)]
+            : []),
+        ])
+        cutOff(false)
+        for (const each of scene.result(requests))
+          assert.equal(each.status === 'rejected' ? each.reason.code : 'ok', end === 'none' ? 'set-aside' : 'ok')
+        assert.equal(node.status().machine?.findings.length, Number(end === 'none'))
+        if (end === 'none') assert.throws(() => propose(scene, wrong), { code: 'set-aside' })
+      })
 })
