@@ -442,11 +442,10 @@ const copyBugs: readonly PlantedBug[] = [
       'own.finding',
     ),
   ),
-  shownBy(
-    'slow/copies',
-    'a voter and its copy do not outvote',
-    bug('copy of a disputed voter counted', duties, '!voters.some(isDisputed)', 'true'),
-  ),
+  {
+    ...bug('copy of a disputed voter counted', 'server/node/application/witnesses.ts', 'ids.some(isDisputed)', 'false'),
+    directed: 'test/alone/node/verdict/witnesses.test.ts: a copy is not a witness while its source differs',
+  },
   shownBy(
     'slow/copies',
     'a copy of a disputed state outvotes no',

@@ -32,9 +32,11 @@ export function whatIsUnnamed(site: Site, core: readonly Member[]): string | nul
       const { copy } = invariants.model.application.of(witness.id)
       return copy === undefined || copy.isSettled || copy.index < finding.index
     }
+    // With digests, an earlier copy and its source are one witness until the copy is confirmed.
+    const votesOf = ({ witnesses }: Evidence) =>
+      new Set(witnesses.filter(counts).map(({ id }) => (profile.app?.machine?.digest ? originOf(site, id) : id))).size
     // An only voter outvotes no member. A replay that differs from the past causes no finding.
-    if (past || majority === 1 || !evidence.some(({ witnesses }) => witnesses.filter(counts).length >= majority))
-      continue
+    if (past || majority === 1 || !evidence.some((each) => votesOf(each) >= majority)) continue
     if (!finding.isOutvoted) return `${id} differs from a majority, and is not outvoted`
     if (!profile.app?.machine?.deterministic || invariants.instances.flawed.size > 1) continue
     if (!member.isSetAside) return `${id} is outvoted, and not set aside`
@@ -63,6 +65,13 @@ export function evidenceAgainst({ invariants }: Site, { id, isVoter }: Member, c
     .map((index) => ({ index, witnesses: voters.filter((voter) => holds(voter.id, index, false)) }))
     .filter(({ witnesses }) => witnesses.length >= needed)
     .sort((a, b) => a.index - b.index)
+}
+
+/** The member from which this one has its state, through unconfirmed copies. Members may also have copied each other. */
+function originOf(site: Site, id: string, passed: readonly string[] = []): string {
+  if (passed.includes(id)) return passed.slice(passed.indexOf(id)).sort().join()
+  const { copy } = site.invariants.model.application.of(id)
+  return copy === undefined || copy.isSettled ? id : originOf(site, copy.from, [...passed, id])
 }
 
 function hasSuccessor({ invariants }: Site, core: readonly Member[]): boolean {

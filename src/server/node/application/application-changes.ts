@@ -7,12 +7,12 @@ import { smallestOf } from '../../../common/lists.ts'
 import { messageOf } from '../../base/errors.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
-import { type ApplicationCommand, instanceOf } from '../../store/application.ts'
+import type { ApplicationCommand } from '../../store/application.ts'
 import { DigestTally } from '../members/digest-tally.ts'
 import type { CoreWith } from '../shared/core.ts'
 import { type DigestVerdict, judgeInstances, type ReportedInstance } from './findings.ts'
 import { type Instances, readyVersion } from './instances.ts'
-import { hasInheritedFinding, witnessesAmong } from './witnesses.ts'
+import { witnessesOfDigest } from './witnesses.ts'
 
 type Uses = CoreWith<'configurations' | 'knownIds' | 'raft' | 'store' | 'voters', 'clock' | 'delivery' | 'observer'>
 
@@ -74,9 +74,9 @@ export class ApplicationChanges {
 
   /**
    * Returns a command that asks all instances for their digests, or null when none is due. Digests are due after a
-   * difference is found, repaired or accepted. They are also due after a change of the members, including `restore` and
-   * `recover`: a new member may keep an old database. Requests are spaced out, because digests delay delivery, and
-   * results may differ again and again.
+   * difference is found, repaired or accepted, and after a copy, which may have spread a wrong state. They are also due
+   * after a change of the members, including `restore` and `recover`: a new member may keep an old database. Requests
+   * are spaced out, because digests delay delivery, and results may differ again and again.
    */
   #requestForDigests(members: readonly ReportedInstance[], nowMs: number): ApplicationCommand | null {
     const { store, options, configurations } = this.#core
@@ -85,6 +85,7 @@ export class ApplicationChanges {
     const hasNewMembers = configurations.committedIndex > digestIndex && members.some(({ id }) => id !== nodeName(id))
     const isDue =
       (hasNewMembers && members.every(({ isRunning }) => isRunning)) ||
+      instances.some(({ copy }) => copy?.isSettled === false && copy.index > digestIndex) ||
       instances.some(({ changedIndex }) => changedIndex > 0 && changedIndex >= digestIndex)
     const offers = members.filter(({ report }) => report?.machine?.digest).length
     if (!isDue || offers < 2 || nowMs - this.#askedMs < 5 * options.raft.electionTimeoutMaxMs) return null
@@ -102,8 +103,10 @@ export class ApplicationChanges {
       const { version = 0, digest = null } = report?.digest?.index === index ? report.digest : {}
       return { id, version: report?.comparison === 'off' ? 0 : version, digest }
     })
-    const membersWith = (version: number, digest: number | null) =>
-      answers.flatMap((each) => (each.version === version && each.digest === digest ? [each.id] : []))
+    const witnessesOf = (version: number, digest: number | null) => {
+      const agreeing = answers.flatMap((each) => (each.version === version && each.digest === digest ? [each.id] : []))
+      return witnessesOfDigest(store.application, agreeing, { voters, memberCount: members.length })
+    }
     const idsOf = (names: readonly string[]): readonly NodeId[] =>
       members.flatMap(({ id }) => (names.includes(nodeName(id)) ? [id] : []))
     return [...new Set(answers.map(({ version }) => version))].flatMap((wanted) => {
@@ -115,7 +118,7 @@ export class ApplicationChanges {
         return {
           id,
           isVoter,
-          isCopy: isVoter && this.#isCopy(id, membersWith(version, digest)),
+          isCopy: isVoter && !witnessesOf(version, digest).includes(id),
           digests: version === wanted && digest !== null ? [{ index, digest }] : [],
         }
       })
@@ -123,20 +126,5 @@ export class ApplicationChanges {
       const { outliers = [], groups = [] } = difference ?? {}
       return [{ index, agreeing: idsOf(agreeing), outliers: idsOf(outliers), groups: groups.map(idsOf) }]
     })
-  }
-
-  /**
-   * Whether this instance's agreement is not independent evidence, because its state is a copy of another instance.
-   * When all voters agree, copies count too, because copies of a single instance would otherwise never be confirmed.
-   * They do not count if a voter is known to differ from a member that does not agree.
-   */
-  #isCopy(id: NodeId, agreeing: readonly NodeId[]): boolean {
-    const { store, voters } = this.#core
-    const agreeingVoters = voters.filter((voter) => agreeing.includes(voter))
-    const isDisputed = (voter: NodeId) =>
-      instanceOf(store.application, voter).finding?.others.some((other) => !agreeing.includes(other))
-    if (agreeingVoters.length === voters.length && !voters.some(isDisputed))
-      return hasInheritedFinding(store.application, id)
-    return !witnessesAmong(store.application, agreeingVoters).includes(id)
   }
 }

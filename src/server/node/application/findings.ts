@@ -157,12 +157,14 @@ function followDigests(records: Records, { index, agreeing, outliers, groups }: 
     if (!counts(id) || others.length === 0) return
     records.change(id, { finding: merged(records.of(id).finding, { by: 'digests', index, others, isOutvoted }) })
   }
-  for (const id of agreeing.filter(counts)) {
-    if (records.of(id).finding !== null) records.change(id, { finding: null, clearedIndex: index })
-    records.settleCopy(id, index)
+  // A repair makes a copy a witness again. The digest of its replaced state must not give its old source a majority.
+  if (agreeing.every(counts)) {
+    for (const id of agreeing) {
+      if (records.of(id).finding !== null) records.change(id, { finding: null, clearedIndex: index })
+      records.settleCopy(id, index)
+    }
+    for (const id of outliers) note(id, agreeing, true)
   }
-  // Mark the outliers as outvoted only if no instance of the majority was repaired or found to differ since its digest.
-  if (agreeing.every(counts)) for (const id of outliers) note(id, agreeing, true)
   for (const group of groups) {
     const others = groups.flatMap((other) => (other === group ? [] : other.filter(counts)))
     for (const id of group) note(id, others, false)
@@ -221,7 +223,7 @@ function applyReportedDifference(records: Records, id: NodeId, { dissent }: Inst
     const others = dissent.others.filter((other) => records.of(other).clearedIndex < dissent.index)
     const news = { ...dissent, by: 'results', others } as const
     if (others.length > 0) finding = merged(before, news)
-    if (finding?.isOutvoted && !before?.isOutvoted && restsOnCopies(records, { id, finding }, facts.voters)) {
+    if (finding?.isOutvoted && !before?.isOutvoted && restsOnCopies(records, { id, finding }, facts)) {
       finding = { ...merged(before, { ...news, isOutvoted: false }), facesCopies: true }
       if (facts.voters.includes(id)) for (const other of others) disputeMajority(records, other, { id, dissent }, facts)
     }
@@ -251,15 +253,16 @@ function record(records: Records, id: NodeId, finding: Finding, facts: Facts): v
 }
 
 /**
- * Whether the majority against this instance may depend on a state that was copied after the difference began. The
+ * Whether the majority against this instance may depend on a copy that is not a witness (see witnesses.ts). The
  * finding's `others` may list only part of that majority, because one member's claim to have seen a majority is enough.
  */
 function restsOnCopies(
   records: Records,
   against: { id: NodeId; finding: Finding },
-  voters: readonly NodeId[],
+  { voters, members }: Facts,
 ): boolean {
-  const { index, others, facesCopies = false } = against.finding
+  const { others, facesCopies = false } = against.finding
+  const index = members.some(({ report }) => report?.machine?.digest) ? 0 : against.finding.index
   const named = others.filter((id) => voters.includes(id))
   if (witnessesAmong(records, named, index).length > voters.length / 2) return false
   const hasTwin = (id: NodeId) =>

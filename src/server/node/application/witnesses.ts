@@ -2,6 +2,10 @@
 //
 // Example: n1 and n2 answer command 40 differently, and n3 is then restored from a snapshot of n1. That n1 and n3 agree
 // on command 50 says nothing against n2. This holds even if the difference at 40 is found only after the restore.
+//
+// A state may be wrong long before a result shows that. So with a digest hook, a copy and its source are one witness
+// until digests or an operator confirm ("settle") the copy. Without that hook, nothing would ever confirm a copy, so a
+// copy from before the first differing result counts.
 
 import type { NodeId } from '../../raft/entry.ts'
 import { type ApplicationRecord, instanceOf } from '../../store/application.ts'
@@ -23,6 +27,21 @@ export function witnessesAmong(records: Records, ids: readonly NodeId[], sinceIn
   return ids
     .filter((id) => !hasInheritedFinding(records, id))
     .filter((id, at, all) => !all.slice(0, at).some((other) => areRelated(records, [id, other], sinceIndex)))
+}
+
+/**
+ * Of the members that gave one digest, the voters that count. Copies count too if every member agrees, and no departed
+ * one is known to differ. Otherwise the copies of a single instance would never be confirmed.
+ */
+export function witnessesOfDigest(
+  records: Records,
+  agreeing: readonly NodeId[],
+  { voters, memberCount }: { readonly voters: readonly NodeId[]; readonly memberCount: number },
+): readonly NodeId[] {
+  const ids = voters.filter((id) => agreeing.includes(id))
+  const isDisputed = (id: NodeId) => instanceOf(records, id).finding?.others.some((other) => !agreeing.includes(other))
+  if (agreeing.length < memberCount || ids.some(isDisputed)) return witnessesAmong(records, ids)
+  return ids.filter((id) => !hasInheritedFinding(records, id))
 }
 
 /** The instance, its source, the source of that one, and so on. */

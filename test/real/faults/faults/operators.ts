@@ -55,6 +55,11 @@ async function repair({ cluster, drawn, tell }: Scene): Promise<void> {
   const { history } = cluster
   tell(`the instance of ${machine.id} goes wrong, and the operator repairs it`)
   await Promise.all(drawn.map((each) => cluster.untilReady(each)))
+  // An earlier fault may have lost the digests that confirm a copy. That copy and its source would be one witness.
+  await cluster.ask('equal digests of all instances', async ({ client }) => {
+    const { outcome } = await client.compareInstances()
+    if (outcome !== 'equal') throw new Error(`The outcome of the comparison is "${outcome}"`)
+  })
   await cluster.until(`a wrong result of ${machine.id}`, () => {
     machine.behave({ type: 'deviates' })
     return eventsOf(history.read(), 'applied').findLast(({ node }) => node === machine.id)?.isWrong === true

@@ -222,6 +222,20 @@ test('the first digest of a copy does not confirm its source', () =>
     assert.equal(findingOf(scene, copy)?.copiedFrom, leader.id)
   }))
 
+test('a member that catches up from a wrong state outvotes no instance, and no repair chooses that state', () =>
+  play(withDigests, (scene, leader, right, copy) => {
+    copy.crash()
+    propose(scene, leader)
+    leader.app.goWrong('shown')
+    compact(scene, leader)
+    returnAsCopy(scene, copy)
+    scene.until('digests show the difference', () => findingOf(scene, right)?.by === 'digests')
+    assertUndecided(scene, right)
+    assert.throws(() => scene.result(leader.node?.repair(right.id, null, 20_000)), { code: 'cannot-repair' })
+    for (const { id } of [copy, leader]) scene.result(right.node?.repair(id, right.id, 20_000))
+    scene.until('no finding is left', () => right.node?.status().machine?.findings.length === 0)
+  }))
+
 // Seed 960812714: all voters agreed, so the copy counted, although its source was known to differ.
 test('a voter and its copy do not outvote a member without a vote that disputes their state', () =>
   play({ ...withDigests, members: 4, learners: 1 }, (scene, leader, ...others) => {

@@ -69,3 +69,15 @@ test('a difference stays open after one side is removed, but only while a copy o
   assert.deepEqual([of('n2').finding?.copiedFrom, of('n2').finding?.others], ['n1', ['n3']])
   assert.equal(judge(oneSide)('n1').finding, null)
 })
+
+test('a majority with a digest from before a repair clears no instance, and confirms no copy', () => {
+  const members = ids.map((id) => ({ id, isRunning: true, report: null }))
+  const before = [source, { ...blank, member: 'n2', clearedIndex: 60, changedIndex: 60 }, copyOf('n4', 'n3', 5)]
+  const afterDigestsAt = (index: number) => {
+    const verdicts = [{ index, agreeing: ['n1', 'n2', 'n3'], outliers: [], groups: [] }]
+    return judgeInstances(before, { index: 100, clusterTimeMs: 0, members, knownIds: ids, voters: ids, verdicts })
+  }
+  assert.deepEqual(afterDigestsAt(60), before)
+  const [cleared, , confirmed] = afterDigestsAt(61)
+  assert.deepEqual([cleared?.finding, confirmed?.copy?.isSettled], [null, true])
+})
