@@ -60,6 +60,8 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
   'State machines': [
     'An answer is not compared if it was lost, or if its node was killed before the comparison.',
     'If most voters are wrong in the same way, they can outvote a right instance, or hide a wrong answer.',
+    'Without a `digest` hook, a wrong instance and its copy can outvote a right one. With it, you may have to decide until digests confirm the copy, which can need every member.',
+    'Removing one side of a difference can end its report. Repair first, and run `raft-sidecar compare` when absent members return.',
     'A repair needs a running member with a right state. A difference from an absent member stays reported.',
     'A leader whose instance is [set aside](../machines/differences.md) still sends its snapshot if writes cannot continue otherwise.',
     'A barrier does not protect against an instance that loses its state afterwards, or that does not report its position.',
