@@ -57,7 +57,7 @@ async function repair({ cluster, drawn, tell }: Scene): Promise<void> {
   await Promise.all(drawn.map((each) => cluster.untilReady(each)))
   // An earlier fault may have lost the digests that confirm a copy. That copy and its source would be one witness.
   await cluster.ask('equal digests of all instances', async ({ client }) => {
-    const { outcome } = await client.compareInstances()
+    const { outcome } = await client.compareInstances({ timeoutMs: 10_000 })
     if (outcome !== 'equal') throw new Error(`The outcome of the comparison is "${outcome}"`)
   })
   await cluster.until(`a wrong result of ${machine.id}`, () => {
