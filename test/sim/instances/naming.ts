@@ -67,7 +67,7 @@ export function evidenceAgainst({ invariants }: Site, { id, isVoter }: Member, c
     .sort((a, b) => a.index - b.index)
 }
 
-/** The member from which this one has its state, through unconfirmed copies. Members may also have copied each other. */
+/** The member from which this one has its state, through unconfirmed copies. Copies may form a cycle. */
 function originOf(site: Site, id: string, passed: readonly string[] = []): string {
   if (passed.includes(id)) return passed.slice(passed.indexOf(id)).sort().join()
   const { copy } = site.invariants.model.application.of(id)
