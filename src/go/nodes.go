@@ -5,6 +5,7 @@ package raftsidecar
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"net"
 	"net/http"
 	"net/url"
@@ -85,13 +86,13 @@ func addressesIn(texts ...string) (addresses []string) {
 
 func newNode(address string, options Options) (*node, error) {
 	one := &node{address: address, transport: options.Transport, connections: make(chan struct{}, maxConnections)}
-	dialer := &net.Dialer{Timeout: longestAttempt}
-	dial := dialer.DialContext
+	dial := dialTCP
 	if path := strings.TrimPrefix(address, "unix:"); path != address && path != "" {
 		if options.Transport != nil {
 			return nil, invalid("Cannot reach a unix socket with Transport: leave out one of them")
 		}
 		one.base = "http://localhost"
+		dialer := &net.Dialer{Timeout: longestAttempt}
 		dial = func(ctx context.Context, _, _ string) (net.Conn, error) { return dialer.DialContext(ctx, "unix", path) }
 	} else {
 		target, err := url.Parse(address)
@@ -128,6 +129,18 @@ func newNode(address string, options Options) (*node, error) {
 		}
 	}
 	return one, nil
+}
+
+// dialTCP replaces a connection that gets no answer within a second. The kernel would keep trying a Pod that has ended,
+// also when the address already leads to a new one. The last try waits, because the network may only be slow.
+func dialTCP(ctx context.Context, network, address string) (net.Conn, error) {
+	for try := 0; try < 3; try++ {
+		connection, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, network, address)
+		if failure := net.Error(nil); !errors.As(err, &failure) || !failure.Timeout() {
+			return connection, err
+		}
+	}
+	return (&net.Dialer{Timeout: longestAttempt}).DialContext(ctx, network, address)
 }
 
 func isVisible(text string) bool {

@@ -7,6 +7,7 @@ import { maxIdleMs } from '../channel/channel.ts'
 import { Upgrade } from '../channel/upgrade.ts'
 import { withoutPassword } from './addresses.ts'
 import type { Send } from './send.ts'
+import { ifUnanswered, maxRedials } from './unanswered-connection.ts'
 
 /** `closing` closes all connections. */
 export function sendOver(url: string, closing: AbortSignal): Send {
@@ -16,7 +17,8 @@ export function sendOver(url: string, closing: AbortSignal): Send {
   // A password is for a proxy.
   const upgrade = auth ? null : new Upgrade({ hostname, port, socketPath }, closing)
 
-  function throughNode(...[path, { method, headers, body }, limited, use]: Parameters<Send>): Promise<IncomingMessage> {
+  function throughNode(given: Parameters<Send>, redials = 0): Promise<IncomingMessage> {
+    const [path, { method, headers, body }, limited, use] = given
     return new Promise((resolve, reject) => {
       limited.throwIfAborted()
       const options = { hostname, port, auth, socketPath, method, path, headers, agent: use !== 'stream' && agent }
@@ -27,12 +29,17 @@ export function sendOver(url: string, closing: AbortSignal): Send {
         reject(reason)
         sent.destroy()
       }
+      if (use === 'stream' && redials < maxRedials)
+        ifUnanswered(sent, () => {
+          resolve(throughNode(given, redials + 1))
+          sent.destroy()
+        })
       sent.end(body)
     })
   }
 
   async function overHttp(...sent: Parameters<Send>): ReturnType<Send> {
-    const response = await throughNode(...sent)
+    const response = await throughNode(sent)
     // An error before the first read must not end the process.
     response.on('error', () => {})
     const { statusCode = 0, headers } = response

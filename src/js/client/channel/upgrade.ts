@@ -8,6 +8,7 @@ import { channelPath, channelProtocol, isCarried, maxHeadBytes } from '../../../
 import { outsideCalls } from '../async-context.ts'
 import type { LimitedSignal } from '../calls/limited-signal.ts'
 import type { Send } from '../calls/send.ts'
+import { ifUnanswered } from '../calls/unanswered-connection.ts'
 import { within } from '../calls/waiting.ts'
 import { inBackgroundAfter, nowMs } from '../clock.ts'
 import { Channel } from './channel.ts'
@@ -92,6 +93,7 @@ export class Upgrade {
       }
       const cancel = inBackgroundAfter(upgradeTimeoutMs, () => giveUp(askAgainMs))
       this.#abandon = () => giveUp(askAgainMs)
+      ifUnanswered(sent, () => giveUp(sessionPatienceMs))
       // A tool that adds headers traces requests, and must see all of them.
       const isTraced = sent.getHeaderNames().some((name) => name !== 'host' && !(name in headers))
       sent.on('socket', (socket) => socket.unref?.())

@@ -63,14 +63,11 @@ class Connection:
 
     @staticmethod
     async def open(address: Address) -> Connection:
-        loop = asyncio.get_running_loop()
         failure = OSError("The name has no address")
         for family, target in await _targets_of(address):
             with contextlib.ExitStack() as cleanup:
                 try:
-                    opening = cleanup.enter_context(keep_from_children(socket.socket(family)))
-                    opening.setblocking(False)
-                    await loop.sock_connect(opening, target)
+                    opening = cleanup.enter_context(await _connect(family, target))
                     if address.port is not None:
                         opening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                     tls = await _tls_for(address, opening)
@@ -181,6 +178,43 @@ class Connection:
 
 def is_of_tls(error: OSError) -> bool:
     return type(error).__module__ == "ssl"
+
+
+async def _connect(family: int, target: Any, redials: int = 3) -> socket.socket:
+    """Replaces a connection that gets no answer within a second.
+
+    The kernel would keep trying a Pod that has ended, also when the address already leads to a new one. The last try
+    waits, because the network may only be slow.
+    """
+    loop = asyncio.get_running_loop()
+    is_abandoned = False
+
+    def abandon() -> None:
+        nonlocal is_abandoned
+        # After a blocked event loop, the timer fires before the connection is noticed.
+        with contextlib.suppress(OSError):
+            opening.getpeername()
+            return
+        with contextlib.suppress(OSError):
+            opening.shutdown(socket.SHUT_RDWR)
+            is_abandoned = True
+
+    with contextlib.ExitStack() as cleanup:
+        opening = cleanup.enter_context(keep_from_children(socket.socket(family)))
+        opening.setblocking(False)
+        timer = loop.call_later(1, abandon) if redials > 0 else None
+        try:
+            await loop.sock_connect(opening, target)
+        except OSError:
+            if not is_abandoned:
+                raise
+        finally:
+            if timer is not None:
+                timer.cancel()
+        if not is_abandoned:
+            cleanup.pop_all()
+            return opening
+    return await _connect(family, target, redials - 1)
 
 
 async def _tls_for(address: Address, connected: socket.socket) -> Tls | None:
