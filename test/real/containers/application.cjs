@@ -1,5 +1,5 @@
 // The application in the containers of the test. It writes all the time, and prints each outcome as a line of JSON.
-// With the argument `work`, it instead runs one endless job through each node.
+// With the argument `work`, it instead runs one endless job through each node, with a client for each.
 
 const { hostname } = require('node:os')
 const { setTimeout: delay } = require('node:timers/promises')
@@ -22,16 +22,16 @@ async function write() {
   }
 }
 
-async function work(all, at) {
-  const queue = connect([...all.slice(at), ...all.slice(0, at)]).queue(`endless-${at}`)
+async function work(url, at) {
+  const queue = connect(url).queue(`endless-${at}`)
   const handler = async ({ attempt }, { signal }) => {
     print({ attempt })
-    await delay(3_000_000, null, { signal }).catch(() => print({ failure: `${all[at]}: ${signal.reason.message}` }))
+    await delay(3_000_000, null, { signal }).catch(() => print({ failure: `${url}: ${signal.reason.message}` }))
   }
   queue.work(handler, { onError: () => {} })
   await queue.add(null)
 }
 
 process.on('SIGTERM', () => process.exit())
-if (process.argv[2] === 'work') for (const at of [0, 1, 2]) void work(urls.split(','), at)
+if (process.argv[2] === 'work') urls.split(',').forEach(work)
 else void write()

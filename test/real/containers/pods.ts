@@ -58,7 +58,7 @@ export async function checkPods(operator: ContainerOperator, newBox: (name: stri
       assert.deepEqual([lines.length > 0, lines.filter(({ failure }) => failure)], [true, []])
       console.log(`  The first write of the application in raft-sidecar-${node} took ${lines[0]?.tookMs} ms`)
     }
-    assert.deepEqual(await attempts(), [1, 1, 1], 'each node was back within 6 s, which needs a quiet machine')
+    assert.deepEqual(await attempts(), [1, 1, 1], 'each node was back within 9 s, which needs a quiet machine')
     await sh('kubectl delete pod worker')
   })
 

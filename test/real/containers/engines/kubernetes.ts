@@ -29,6 +29,8 @@ export class Kubernetes {
       kubectl config set-cluster test --server https://${control}:6443 --certificate-authority "$PWD/cert"
       kubectl config set-credentials admin --token token
       kubectl config set-context test --cluster test --user admin; kubectl config use-context test`)
+    // Docker runs in this box too, and drops the packets of other bridges.
+    await box.sh('iptables --append FORWARD --in-interface br0 --out-interface br0 --jump ACCEPT')
     await box.serve('etcd --unsafe-no-fsync')
     await box.serve(`kube-apiserver --etcd-servers http://127.0.0.1:2379 --advertise-address ${control}
       --tls-cert-file cert --tls-private-key-file key --token-auth-file tokens --service-cluster-ip-range 10.79.0.0/24
