@@ -3,7 +3,6 @@
 
 import { existsSync, fstatSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import type { ContainerEngine } from '../base/service-advice.ts'
 import type { Environment } from './environment.ts'
 import type { SettingProblems } from './problems.ts'
 
@@ -66,7 +65,7 @@ export function serviceName({ SETTINGS_FILE: path = '' }: Environment = process.
 }
 
 /** Null outside a container. Our image and Podman set the variable `container`. */
-export function containerEngine(env: Environment = process.env): ContainerEngine | null {
+export function containerEngine(env: Environment = process.env): 'kubernetes' | 'docker' | null {
   if (env.KUBERNETES_SERVICE_HOST) return 'kubernetes'
   return env.container ? 'docker' : null
 }
