@@ -86,7 +86,8 @@ export class Reads implements Duty {
   async barrier(reader: Reader, timeoutMs: number, mode: ReadMode): Promise<number> {
     this.#noteUse()
     const deadlineMs = this.#lastReadMs + timeoutMs
-    if (reader === 'application' && this.#core.gate.refusesRequests) this.#throwIfOutOfService()
+    // Under a finding that may have ended, the read first waits for the store.
+    if (reader === 'application' && !this.#core.gate.mayBeOutdated) this.#throwIfOutOfService()
     const index = (mode === 'lease' ? this.#core.leaseReadIndex() : null) ?? (await this.#askQuorum(deadlineMs))
     await this.#waitFor(reader, index, deadlineMs, 'read-timeout')
     if (reader === 'application') await this.#confirmApplication(index, deadlineMs)

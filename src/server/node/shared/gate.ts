@@ -77,11 +77,6 @@ export class Gate {
     return hasFindings && this.isCompared && this.instance.finding?.isSetAside === true
   }
 
-  /** Whether new commands and barriers are refused. Under a finding that may have ended, they wait for the store. */
-  get refusesRequests(): boolean {
-    return this.isClosed && !this.mayBeOutdated
-  }
-
   /**
    * A counter that grows while the application is out of service. Read it together with application state, and pass it
    * to `hasClosedSince` before you send that state.

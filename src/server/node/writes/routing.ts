@@ -80,7 +80,7 @@ export class Routing implements Duty {
       if (full !== null) throw this.#proposals.refusal('too-many-proposals', full)
       const { gate } = this.#core
       // Otherwise the lines for the store would overtake the refused commands.
-      const refused = gate.refusesRequests && commands.find(({ kind }) => kind !== 'store')
+      const refused = gate.isClosed && commands.find(({ kind }) => kind !== 'store')
       if (refused) throw this.#refusalOf(refused)
       const nowMs = this.#core.options.clock.monotonicMs()
       const answers = new Array<AppliedCommand | ProposalError>(commands.length)
@@ -128,7 +128,11 @@ export class Routing implements Duty {
         `Cannot propose: ${nodeName(options.id)} is not a member of the cluster`,
       )
     }
-    if (command.kind !== 'store' && gate.refusesRequests) return this.#proposals.refusal(...gate.refusal('propose'))
+    if (command.kind !== 'store' && gate.isClosed) {
+      // The finding may have ended. But if it still holds, the command would take effect, and its result be lost.
+      if (gate.mayBeOutdated) return this.#proposals.refusal('shutting-down', 'Cannot propose: this node is starting')
+      return this.#proposals.refusal(...gate.refusal('propose'))
+    }
     const { refusal } = this.#rivals
     // A repeated command that the store knows still gets its answer.
     const isKnown = refusal !== null && typeof command.key === 'string' && store.find(command.key) !== null

@@ -155,16 +155,15 @@ test('a restarted node refuses requests and reports a finding from its snapshot 
         const node = wrong.node ?? assert.fail()
         const { findings, repairs } = node.status().machine ?? assert.fail()
         assert.deepEqual([findings, repairs], [[], []])
-        const requests = Promise.allSettled([
-          node.readBarrier('application', 20_000, 'read-index'),
-          ...(end === 'repair'
-            ? [node.propose(command(), 20_000), node.proposeBatch([command()], 'applied', 20_000)]
-            : []),
-        ])
+        const refusal = { code: 'shutting-down', message: /is starting/ }
+        assert.throws(() => scene.result(node.propose(command(), 20_000)), refusal)
+        assert.throws(() => scene.result(node.proposeBatch([command()], 'applied', 20_000)), refusal)
+        const requests = Promise.allSettled([node.readBarrier('application', 20_000, 'read-index')])
         cutOff(false)
         for (const each of scene.result(requests))
           assert.equal(each.status === 'rejected' ? each.reason.code : 'ok', end === 'none' ? 'set-aside' : 'ok')
         assert.equal(node.status().machine?.findings.length, Number(end === 'none'))
+        if (end === 'repair') propose(scene, wrong)
         if (end === 'none') assert.throws(() => propose(scene, wrong), { code: 'set-aside' })
       })
 })
