@@ -16,7 +16,8 @@ export function retryRiskOf({ hasFailureJob, hasChildFailureJob, isFailureUsed }
   const causes = [
     isFailureUsed && 'The parent of this job has ended or has used its failure, for example to refund an order.',
     hasFailureJob && 'For this job, onFailure has added a job, such as a refund.',
-    hasChildFailureJob && 'For a failed child of this job, onFailure has added a job, such as a refund.',
+    hasChildFailureJob &&
+      'For a failed child of this job, onFailure has added a job, such as a refund, or a deleted child may have had one.',
   ].filter(Boolean)
   return causes.length === 0 ? null : `${causes.join(' ')} A retry does not undo that.`
 }
@@ -37,6 +38,14 @@ export function finishedStepIn(entry: string, record: unknown): string | null {
 export function finishedStepsOf({ meta = {} }: { readonly meta?: object | undefined }): readonly string[] {
   return Object.entries(meta).flatMap(([entry, record]) => finishedStepIn(entry, record) ?? [])
 }
+
+/** Whether the job has a step that has failed, or children. Either may have taken effect without finishing. */
+export function hasStartedWork({ meta = {} }: { readonly meta?: object | undefined }): boolean {
+  const started = [prefixes.tries, prefixes.failure, prefixes.childList]
+  return Object.keys(meta).some((entry) => started.some((prefix) => entry.startsWith(prefix)))
+}
+
+export const startedWorkText = 'Failed steps and children may have taken effect, and are not undone.'
 
 /** Names the finished steps of a job that is cancelled. */
 export function stepsStayText(steps: readonly string[]): string {

@@ -75,7 +75,8 @@ type JobInfo[Data, Result any] struct {
 	Expired bool `json:"expired,omitempty"`
 	// HasFailureJob says that the job has failed, and OnFailure has added a job for it.
 	HasFailureJob bool `json:"hasFailureJob,omitempty"`
-	// HasChildFailureJob says that the job has failed, and OnFailure has added a job for a failed descendant.
+	// HasChildFailureJob says that the job has failed, and OnFailure has added a job for a failed descendant. A
+	// deleted descendant counts too, because it may have had one.
 	HasChildFailureJob bool `json:"hasChildFailureJob,omitempty"`
 	// IsFailureUsed says that the job is a failed child whose parent has ended or has read the failure. A retry does
 	// not undo what the parent has done since.

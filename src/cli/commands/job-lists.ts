@@ -3,8 +3,10 @@
 import {
   cancelUndoesNothing,
   finishedStepsOf,
+  hasStartedWork,
   retryRiskOf,
   retryRiskOfMany,
+  startedWorkText,
   stepsStayText,
 } from '../../common/job-words.ts'
 import {
@@ -76,7 +78,8 @@ export async function* listJobs(client: Client, name: string, options: ListOptio
 
 /** Runs `raft-sidecar retry`: retries the job `id` of the queue `name`, or all its jobs that match the filters. */
 export async function retry(client: Client, name: string, id: string | undefined, options: RetryOptions) {
-  requireOneChoice(id, options, '--all')
+  const { retryRisk, ...others } = options
+  requireOneChoice(id, id !== undefined && retryRisk === false ? others : options, '--all')
   const queue = client.queue(name)
   const call = { timeoutMs: options.timeout }
   const answer: JobCount =
@@ -107,10 +110,16 @@ export async function retry(client: Client, name: string, id: string | undefined
  * Retries one job. If its failure may have been compensated, such as by a refund, a person must confirm first, and a
  * script gets a warning.
  */
-async function retryOne(queue: Queue, id: string, { timeout, json, confirm, stderr }: RetryOptions): Promise<JobCount> {
+async function retryOne(
+  queue: Queue,
+  id: string,
+  { timeout, json, confirm, stderr, retryRisk }: RetryOptions,
+): Promise<JobCount> {
   const call = { timeoutMs: timeout }
   const job = await queue.get(id, call)
   const risk = job && retryRiskOf(job)
+  if (risk && retryRisk === false)
+    throw new CliFailure(cliExitCodes.refused, 'not-confirmed', `${risk} Nothing was changed`)
   if (risk && confirm !== null && !(await confirm(`${risk} Continue?`)))
     throw new CliFailure(cliExitCodes.refused, 'not-confirmed', 'Nothing was changed')
   const answer = await queue.retry(id, call).catch((error) => {
@@ -234,8 +243,9 @@ export async function cancel(client: Client, name: string, id: string | undefine
     if (endedStates.includes(job.state)) return { json: answer, text }
     // Read the job again, because it may have finished another step meanwhile.
     const finishedSteps = finishedStepsOf((await queue.get(id, call).catch(() => null)) ?? job)
-    if (finishedSteps.length === 0) return { json: answer, text }
-    return { json: { ...answer, finishedSteps }, text: `${text}\n${oneLine(stepsStayText(finishedSteps))}` }
+    const started = hasStartedWork(job) ? `\n${startedWorkText}` : ''
+    if (finishedSteps.length === 0) return { json: answer, text: text + started }
+    return { json: { ...answer, finishedSteps }, text: `${text}\n${oneLine(stepsStayText(finishedSteps))}${started}` }
   }
   const filter = { ...givenFilter(options), ...call }
   const withFinishedSteps = await countWithSteps(queue, filter)

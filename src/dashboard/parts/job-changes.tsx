@@ -3,8 +3,10 @@
 import {
   cancelUndoesNothing,
   finishedStepsOf,
+  hasStartedWork,
   retryRiskOf,
   retryRiskOfMany,
+  startedWorkText,
   stepsStayText,
 } from '../../common/job-words.ts'
 import type { Query } from '../address.ts'
@@ -105,6 +107,7 @@ function questionOf(
             : `The finished steps of ${quantity(withSteps, 'job')} stay done. ${cancelUndoesNothing}`}
         </p>
       )}
+      {change === 'cancel' && seen.some(hasStartedWork) && <p class="critical">{startedWorkText}</p>}
       {risky > 0 && (
         <RiskChoice
           risk={(only && retryRiskOf(only)) ?? retryRiskOfMany(quantity(risky, 'job'))}

@@ -82,7 +82,7 @@ export interface StoreView {
     readonly room: Pick<Queues['room'], 'inheritedBytes' | 'lead' | 'refused' | 'evictions'>
     readonly families: Pick<
       Queues['families'],
-      'get' | 'openIn' | 'openAt' | 'countAt' | 'linksFrom' | 'linkAt' | 'riskyChildrenOf'
+      'get' | 'openIn' | 'openAt' | 'countAt' | 'linksFrom' | 'linkAt' | 'riskyChildrenOf' | 'hasDeletedChild'
     >
   }
   readonly schedules: Pick<Schedules, 'size' | 'get' | 'all'>

@@ -80,7 +80,7 @@ export const JobResponse = Type.Object(
     hasChildFailureJob: Type.Optional(
       Type.Literal(true, {
         description:
-          'It has failed, and `onFailure` has added a job for a failed descendant, which a retry may run again',
+          'It has failed, and `onFailure` has added a job for a failed descendant, which a retry may run again. A deleted descendant counts too, because it may have had one',
       }),
     ),
     isFailureUsed: Type.Optional(

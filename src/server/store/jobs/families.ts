@@ -60,6 +60,8 @@ type LinkPlace = Pick<FamilyLink, 'family' | 'step' | 'position'>
 interface Entry {
   readonly number: number
   family: Family
+  /** Number of children that exist. */
+  children: number
   open: number
   shelved: number
   /** The steps whose children the parent waits for, or `all`. It wakes once the children of one step have ended. */
@@ -126,11 +128,18 @@ export class Families {
     return this.#links.countBefore({ family, step, position: Number.MAX_SAFE_INTEGER }) - before
   }
 
+  /** Whether a link has outlasted its child. */
+  hasDeletedChild(number: number | undefined): boolean {
+    const entry = this.#find(number)
+    const linksBefore = (family: number) => this.#links.countBefore({ family, step: '', position: 0 })
+    return entry !== undefined && linksBefore(entry.number + 1) - linksBefore(entry.number) > entry.children
+  }
+
   /** Adds a family, or replaces the family with the same number. */
   set(family: Family): void {
     let entry = this.#find(family.number)
     if (entry === undefined) {
-      entry = { number: family.number, family, open: 0, shelved: 0, awaited: noSteps }
+      entry = { number: family.number, family, children: 0, open: 0, shelved: 0, awaited: noSteps }
       this.#all.add(entry)
     }
     entry.family = family
@@ -185,8 +194,11 @@ export class Families {
     if (next?.details.parent?.isPinned) this.#countLink(next.details.parent.step, -1)
     const opened = Number(isOpenChild(next)) - Number(isOpenChild(old))
     const shelved = Number(isShelvedChild(next)) - Number(isShelvedChild(old))
-    const above = opened === 0 && shelved === 0 ? undefined : this.#find((old ?? next)?.details.parent?.family)
+    const added = Number(next?.details.parent?.isPinned === true) - Number(old?.details.parent?.isPinned === true)
+    const isSame = opened === 0 && shelved === 0 && added === 0
+    const above = isSame ? undefined : this.#find((old ?? next)?.details.parent?.family)
     if (above !== undefined) {
+      above.children += added
       above.open += opened
       above.shelved += shelved
       if (opened !== 0) this.#countOpen(above.number, (old ?? next)?.details.parent?.step as string, opened)

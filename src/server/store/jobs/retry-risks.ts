@@ -9,7 +9,7 @@ import { failureUseOf } from './used-failures.ts'
 
 export interface RelatedJobs {
   get(name: string): Queue | undefined
-  readonly families: Pick<Families, 'linkAt' | 'riskyChildrenOf'>
+  readonly families: Pick<Families, 'linkAt' | 'riskyChildrenOf' | 'hasDeletedChild'>
 }
 
 /** Returns null if the answer needs more than `maxRead` of the job's descendants. */
@@ -19,16 +19,21 @@ export function hasRetryRisk(queues: RelatedJobs, { settings }: Queue, job: Job,
   )
 }
 
-/** Whether `onFailure` has added a job for a failed descendant, which a retry of this failed job may run again. */
+/**
+ * Whether `onFailure` has added a job for a failed descendant, which a retry of this failed job may run again. A
+ * deleted descendant counts too: the retry adds it again, and nothing says whether it had such a job.
+ */
 export function hasChildFailureJob(queues: RelatedJobs, job: Job, maxRead = Infinity): boolean | null {
   if (job.state !== 'failed') return false
   const found = [job]
-  for (const { details } of found)
+  for (const { details } of found) {
+    if (queues.families.hasDeletedChild(details.family)) return true
     for (const child of queues.families.riskyChildrenOf(details.family)) {
       const link = queues.families.linkAt(child.details.parent as Parent)
       const queue = link && queues.get(link.queue)
       if (queue && hasFailureJob(child, queue.settings)) return true
       if (found.push(child) > maxRead) return null
     }
+  }
   return false
 }

@@ -19,7 +19,7 @@ export function retryAdvice({ name, failedChildrenOf, failureJobs, safeRetries, 
       `--no-retry-risk leaves out each job whose failure may have been compensated, such as by a refund. ${settle}`,
     safeRetries === 'none' &&
       !hasFlag &&
-      `No job can be retried safely: onFailure or a parent may have compensated its failure, or its unique key is in use. ${settle}`,
+      `No job of ${name} can be retried safely: onFailure or a parent may have compensated its failure, or its unique key is in use. ${settle}`,
     safeRetries === 'unknown' &&
       `The status cannot read this many failures, so it cannot tell whether a job of ${name} is safe to retry. \`raft-sidecar jobs ${name} --state failed --no-retry-risk\` lists those that are.`,
     failedChildrenOf !== undefined &&

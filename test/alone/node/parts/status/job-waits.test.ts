@@ -189,7 +189,7 @@ test('the advice leaves out the jobs for which onFailure has added a job, also a
   failChild(kit, 'a')
   kit.finish('a', 'failed')
   kit.configure({ onFailure: null })
-  for (const name of ['q', 'parts']) assertNoRetry(kit, name, /No job can be retried safely/)
+  for (const name of ['q', 'parts']) assertNoRetry(kit, name, /No job of \w+ can be retried safely/)
   fail(kit, 'b')
   assert.match(String(problemOf(kit, 'q').next), /`raft-sidecar retry q --all --no-retry-risk`/)
   assert.doesNotMatch(String(problemOf(kit, 'q').next), /retry q --all`| ID`/)
@@ -206,7 +206,7 @@ test('the status says when it has not read all failures, and then advises only a
   const kit = working(1, { attempts: 1 })
   const refunded = { settings: { onFailure: { queue: 'refunds' } } }
   for (let n = 0; n < 40; n++) fail(kit, `a${n}`, refunded)
-  assertNoRetry(kit, 'q', /No job can be retried safely/)
+  assertNoRetry(kit, 'q', /No job of \w+ can be retried safely/)
   fail(kit, 'one more', refunded)
   assertNoRetry(kit, 'q', /cannot tell.*`raft-sidecar jobs q --state failed --no-retry-risk`/)
 
@@ -236,7 +236,7 @@ test('the failed child of a job that the failure of its own parent has cancelled
   assert.match(said(kit), /parts has 1 failed job/)
   kit.finish('a', 'failed')
   assert.equal(kit.store.queues.get('boxes')?.jobs.get(box)?.state, 'cancelled')
-  assert.match(said(kit), /q has 1 failed job.*No job can be retried safely/)
+  assert.match(said(kit), /q has 1 failed job.*No job of \w+ can be retried safely/)
   assert.doesNotMatch(said(kit), /parts/)
 })
 
@@ -244,7 +244,7 @@ test('the status advises no retry of a parent if onFailure has added a job for i
   const kit = working(1, { attempts: 1 })
   failChild(kit, 'a', { settings: { onFailure: { queue: 'refunds' } } })
   kit.finish('a', 'failed')
-  for (const name of ['q', 'parts']) assertNoRetry(kit, name, /No job can be retried safely/)
+  for (const name of ['q', 'parts']) assertNoRetry(kit, name, /No job of \w+ can be retried safely/)
   assert.deepEqual(
     storeOf(kit).queues.flatMap(({ failureJobs }) => failureJobs ?? []),
     ['of-children', 'of-children'],

@@ -27,6 +27,7 @@ async function assertRetryWarns(queue: string, id: string, risk: RegExp) {
   const version = async () => (await reached(queue, 'failed')).version
   const before = await version()
   assert.match(await ok('job', queue, id), risk)
+  assert.match((await run('retry', queue, id, '--no-retry-risk')).stderr, /does not undo that. Nothing was changed/)
   for (const agrees of [false, true]) {
     const questions: string[] = []
     const { exitCode, stderr } = await runAt(cluster().get('n1').apiUrl, ['retry', queue, id], {
@@ -103,6 +104,26 @@ it('every retry knows the risk of a job whose grandchild has an `onFailure` job'
   const script = await run('retry', 'trees', '--all', '--no-has-failure-job')
   assert.match(script.stdout, /^1 job of trees will be tried again/)
   assert.match(script.stderr, /^Warning: For 1 job of trees.*--no-retry-risk/)
+})
+
+it('deleting a refunded child does not make the retry of its parent safe', async (t) => {
+  const client = createClient({ url: cluster().get('n1').apiUrl, onError: () => {} })
+  t.after(() => client.close())
+  await ok('queue', 'settled', '--on-failure', 'refunds')
+  client.queue('settled').work(failForGood, { stopOnSignals: false, onError: () => {} })
+  await work(t, 'bereft', 'failed', (_, { children }) => children('pay', [{ queue: 'settled', data: 1 }]))
+  await ok('cancel', 'settled', '--state', 'failed')
+  assert.deepEqual(await items('jobs', 'settled'), [])
+  assert.deepEqual(await items('retry', 'bereft', '--all', '--no-retry-risk'), [{ count: 0 }])
+})
+
+it('`cancel` says that children and a failed step may have taken effect', async (t) => {
+  await work(t, 'with-child', 'blocked', (_, { children }) => children('pay', [{ queue: 'unworked', data: 1 }]))
+  await work(t, 'in-backoff', 'delayed', (_, { step }) =>
+    step('pay', () => assert.fail('The answer is lost'), { attempts: 2, minBackoff: '1h' }),
+  )
+  for (const queue of ['with-child', 'in-backoff'])
+    assert.match(await ok('cancel', queue, 'w'), /may have taken effect/)
 })
 
 it('`job` names the `onFailure` job of the last failure, with its state', async (t) => {
