@@ -1,4 +1,4 @@
-// A person who pastes the commands of docs/operate/containers.md into a shell, in a fresh copy of the project.
+// Pastes the commands of docs/operate/containers.md into a shell, in a fresh copy of the project.
 
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
