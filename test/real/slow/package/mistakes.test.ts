@@ -46,6 +46,6 @@ test('the Go module does not get a path that `go get` cannot find', async (t) =>
 test('`npm run package` answers a wrong argument with its usage', async () => {
   await assert.rejects(run(process.execPath, ['--import', 'tsx', 'scripts/package.ts', '/bin/true']), {
     code: 1,
-    stderr: 'Usage: npm run package [-- --node PATH]\n',
+    stderr: 'Usage: npm run package [-- --node PATH --only deb,archive,npm,wheel]\n',
   })
 })
