@@ -1,4 +1,5 @@
 # Builds the image of one node from a clone, or the packages with `--target packages`. See docs/operate/containers.md.
+# Before Docker 23, `docker build` needs DOCKER_BUILDKIT=1 in its environment.
 
 FROM node:24-slim AS runtime
 
