@@ -21,6 +21,7 @@ interface Folder {
 
 /** For commands that work on files, without a sidecar. */
 const offline = [
+  'base/large-files.ts',
   'node/shared/heap.ts',
   'storage/directory/judge-directory.ts',
   'storage/snapshots/application-part.ts',
@@ -34,6 +35,7 @@ const offline = [
   'storage/damage.ts',
   'storage/directory/directory-lock.ts',
   'storage/disk/disk.ts',
+  'storage/disk/held-file.ts',
   'storage/directory/inspect-directory.ts',
   'storage/disk/node-disk.ts',
   'storage/log/record.ts',
@@ -85,12 +87,16 @@ const folders: Readonly<Record<string, Folder>> = {
       'base/errors.ts',
       'json',
       'base/sleeper.ts',
+      'base/large-files.ts',
       'base/service-advice.ts',
       'founding/beginning.ts',
     ],
     types: ['status'],
   },
-  storage: { values: ['base/errors.ts', 'json', 'base/sleeper.ts'], types: ['raft', 'node/ports.ts'] },
+  storage: {
+    values: ['base/errors.ts', 'base/large-files.ts', 'json', 'base/sleeper.ts'],
+    types: ['raft', 'node/ports.ts'],
+  },
   peers: {
     values: ['base/errors.ts', 'base/without-ids.ts', 'json', 'base/schema.ts', 'config/address.ts', 'status'],
     types: ['raft', ...nodeTypes],
@@ -113,6 +119,7 @@ const folders: Readonly<Record<string, Folder>> = {
   },
   recovery: {
     values: [
+      'base/large-files.ts',
       'base/errors.ts',
       'founding/beginning.ts',
       'founding/empty-state.ts',
@@ -136,6 +143,7 @@ const folders: Readonly<Record<string, Folder>> = {
   config: { values: ['base/errors.ts'], types: ['raft'] },
   api: {
     values: [
+      'base/large-files.ts',
       'base/errors.ts',
       'json',
       'base/schema.ts',
@@ -214,7 +222,11 @@ const exceptions = [
   { from: 'telemetry', to: 'src/server/raft/configuration.ts', names: ['nodeName'] },
 ]
 
-const filesWithFs = ['src/server/storage/disk/node-disk.ts', 'src/server/storage/directory/directory-lock.ts']
+const filesWithFs = [
+  'src/server/storage/disk/node-disk.ts',
+  'src/server/storage/disk/held-file.ts',
+  'src/server/storage/directory/directory-lock.ts',
+]
 
 /** Node.js 20.18 has these exports, and so do its types. But the first releases of Node.js 21 or 22 lack them. */
 const lateExports: Readonly<Record<string, readonly string[]>> = {

@@ -4,13 +4,14 @@
 // Invariant: a cluster that began empty deletes nothing from before its founding, which may be all that is left.
 
 import type { Stats } from 'node:fs'
-import { lstat, readdir, rm } from 'node:fs/promises'
+import { lstat, readdir } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Backup, type BackupReport, type Client, SidecarError } from '../../js/client/client.ts'
 import { exitCodes, FatalError, hasCode } from '../../server/base/errors.ts'
 import { timeOfBeginning } from '../../server/founding/beginning.ts'
 import type { Listing } from '../../server/recovery/backups/listing.ts'
+import { deleteBackupFile } from './backup-disk.ts'
 import type { BackupTarget } from './backup-file.ts'
 import { size } from './status-screen.ts'
 
@@ -78,7 +79,7 @@ export class BackupDirectory {
   /** Deletes the `.part` files that killed downloads have left. */
   async deleteAbandoned(): Promise<void> {
     for (const { path, kind, stats } of await this.#others())
-      if (kind === 'part' && Date.now() - stats.mtimeMs > abandonedMs) await rm(path, { force: true })
+      if (kind === 'part' && Date.now() - stats.mtimeMs > abandonedMs) await deleteBackupFile(path)
   }
 
   /**
@@ -135,7 +136,7 @@ export class BackupDirectory {
 
   async #delete(paths: readonly string[]): Promise<void> {
     for (const path of paths) {
-      await rm(path, { force: true })
+      await deleteBackupFile(path)
       if (path.endsWith('.log')) this.deletedLogs++
       else this.deletedForRoom++
     }
@@ -229,12 +230,12 @@ export class BackupDirectory {
     for (const other of others) {
       const isOlder = other.path < this.file && kept.every(({ path }) => other.path < path)
       const goes = other.kind === 'confirmed' ? !kept.includes(other) : other.kind === 'part' || isOlder
-      if (goes) await rm(other.path, { force: true })
+      if (goes) await deleteBackupFile(other.path)
     }
     if (listing.files.length === 0) return
     const { unneededFiles } = await import('../../server/recovery/backups/listing.ts')
     for (const { path } of unneededFiles((await this.#read()).listing))
-      if (!spared.has(basename(path))) await rm(path, { force: true })
+      if (!spared.has(basename(path))) await deleteBackupFile(path)
   }
 
   /**

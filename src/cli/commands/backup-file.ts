@@ -1,14 +1,15 @@
 // Writes a download to a file. The file gets its name only after every checksum and the shape of every row is checked,
 // and the data is on disk.
 
-import { open, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Backup } from '../../js/client/client.ts'
-import { exitCodes, FatalError, hasCode, InvalidSnapshotError, messageOf } from '../../server/base/errors.ts'
+import { exitCodes, FatalError, InvalidSnapshotError, messageOf } from '../../server/base/errors.ts'
 import { SnapshotFileError, SnapshotVerifier } from '../../server/storage/snapshots/snapshot-file.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
+import { deleteBackupFile, renameBackupFile, writeBackupFile } from './backup-disk.ts'
 
 export interface BackupTarget {
   readonly path: string
@@ -31,15 +32,14 @@ export async function saveBackup(
   // be able to read it.
   const invalid = `${path}.${backup.index}.invalid`
   try {
-    await writeFile(part, withChecksums(backup, path), { mode: 0o640, flush: true })
+    await writeBackupFile(part, withChecksums(backup, path))
     found = await inspect(part)
     const { problem } = found
     if (problem === null) await refuseExisting(path, force)
-    await rename(part, problem === null ? path : invalid)
-    await syncDirectory(dirname(path))
+    await renameBackupFile(part, problem === null ? path : invalid)
   } catch (error) {
     // Ignore a failure of the cleanup, because the original error explains the cause.
-    await rm(part, { force: true }).catch(() => {})
+    await deleteBackupFile(part).catch(() => {})
     throw error instanceof Error && 'syscall' in error ? cannotWrite(path, error) : error
   }
   const { problem, doubt } = found
@@ -101,18 +101,6 @@ export async function refuseExisting(path: string, force: boolean): Promise<void
   if (found === null || (force && found.isFile())) return
   const advice = found.isFile() ? 'give another name, or --force to replace it' : 'give the name of a file'
   throw new CliFailure(cliExitCodes.usage, 'file-exists', `${path} already exists: ${advice}`)
-}
-
-export async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path)
-  try {
-    await directory.sync()
-  } catch (error) {
-    // Some file systems, such as CIFS, cannot sync a directory. The file itself is synced.
-    if (!['EINVAL', 'ENOTSUP', 'ENOSYS', 'EBADF'].some((code) => hasCode(error, code))) throw error
-  } finally {
-    await directory.close()
-  }
 }
 
 /**

@@ -12,7 +12,8 @@ import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'
 import type { BackupDirectory } from './backup-directory.ts'
-import { cannotWrite, syncDirectory } from './backup-file.ts'
+import { syncDirectory } from './backup-disk.ts'
+import { cannotWrite } from './backup-file.ts'
 
 export interface LogRun {
   readonly client: Client

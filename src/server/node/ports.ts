@@ -350,9 +350,10 @@ export interface Transport {
   /**
    * Delivers a message at most once, and in order while a connection lasts. Snapshot chunks and forwarded commands have
    * their own connection, so that other messages do not wait for them. A message is dropped silently when the peer is
-   * not connected or its queue is full.
+   * not connected or its queue is full. `onLeft` is called once the message's bytes may be overwritten. For a message
+   * that is dropped, it is never called.
    */
-  send(message: PeerMessage): void
+  send(message: PeerMessage, onLeft?: () => void): void
   /**
    * Dials a node that need not be a member. Rejects when the node does not answer, or has another cluster, version or
    * secret. The message of the Error begins with the address. With `isRoutine`, which background probes set, host names

@@ -131,11 +131,11 @@ export class TcpTransport implements Transport {
     for (const [id, links] of this.#links) if (this.#isNeeded(id, links)) links.diallers.consensus.dial()
   }
 
-  send(message: PeerMessage): void {
+  send(message: PeerMessage, onLeft?: () => void): void {
     const { id } = this.#settings.identity
     if (message.from !== id) throw new Error(`Cannot send ${message.type} of ${message.from} from ${id}`)
     const links = this.#links.get(message.to)
-    links?.diallers[channelOf(message.type)].send(forVersion(message, links.version))
+    links?.diallers[channelOf(message.type)].send(forVersion(message, links.version), onLeft)
   }
 
   async visit(peerAddress: string, isRoutine = false): Promise<Visited> {

@@ -1,8 +1,8 @@
 // The state of the application that a repair replaces, exactly as its snapshot hook sent it. The node never reads or
 // removes such a file: it may hold the only copy of what the instance had.
 
+import { SteadyWriter } from '../base/large-files.ts'
 import { createDurably, type Disk } from './disk/disk.ts'
-import { SteadyWriter } from './disk/steady-writer.ts'
 
 const prefix = 'replaced-state-'
 

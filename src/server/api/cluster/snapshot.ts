@@ -1,10 +1,12 @@
 // POST /v1/snapshot takes a snapshot on this node, GET /v1/snapshot streams one as a backup. The file is open only
 // during the download, and is read only as fast as the client takes it.
 
-import { Readable } from 'node:stream'
+import type { OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import { type Static, Type } from 'typebox'
+import { ChunkBuffers } from '../../base/large-files.ts'
 import type { OpenBackup } from '../../node/contract.ts'
 import { refuseBody } from '../bodies/body.ts'
+import { addRaftHeaders } from '../http/answer.ts'
 import { beginCall } from '../http/min-index.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { nullable, SnapshotResponse, WaitQuery } from '../http/schemas.ts'
@@ -79,45 +81,72 @@ export function addSnapshot(route: AddRoute, context: ApiContext): void {
       // Record the download in the audit of actions before the first byte is sent. Do so only after the snapshot is
       // taken, because a backup must not contain an action in progress.
       await recordEvent(context, request, ['download-backup'])
-      // The stream reads the file only as fast as the client takes it.
-      const parts = Readable.from(partsOf(backup), { objectMode: false, highWaterMark: chunkBytes })
-      const interrupted = (error: unknown) => logger.error({ error, index }, 'The download of a backup was interrupted')
-      parts.on('error', interrupted).once('close', () => backup.close().catch(interrupted))
       const response = reply.raw
-      // The client may have left while the snapshot was taken.
-      if (response.destroyed) {
-        parts.destroy()
-        return reply.hijack()
-      }
       response.once('close', () => {
         if (wasCutOff(request.socket))
           logger.warn({ index }, 'The client of a backup reads nothing: its connection is closed')
       })
-      return reply
-        .headers({
-          'content-type': 'application/octet-stream',
-          'content-length': sizeBytes,
-          'content-disposition': `attachment; filename="${cluster}-${index}.snapshot"`,
-          'cache-control': 'no-store',
-          'raft-snapshot-index': index,
-          'raft-snapshot-term': term,
-          ...(unconfirmedAfter === null ? {} : { 'raft-snapshot-unconfirmed-after': unconfirmedAfter }),
-          ...(warning === null ? {} : { 'raft-snapshot-warning': warning }),
+      const headers = {
+        'content-type': 'application/octet-stream',
+        'content-length': sizeBytes,
+        'content-disposition': `attachment; filename="${cluster}-${index}.snapshot"`,
+        'cache-control': 'no-store',
+        'raft-snapshot-index': index,
+        'raft-snapshot-term': term,
+        ...(unconfirmedAfter === null ? {} : { 'raft-snapshot-unconfirmed-after': unconfirmedAfter }),
+        ...(warning === null ? {} : { 'raft-snapshot-warning': warning }),
+      }
+      const interrupted = (error: unknown) => logger.error({ error, index }, 'The download of a backup was interrupted')
+      try {
+        await sendFile(backup, response, () => {
+          addRaftHeaders(reply.headers(headers).hijack(), context)
+          response.writeHead(200, reply.getHeaders() as OutgoingHttpHeaders)
         })
-        .send(parts)
+      } catch (error) {
+        interrupted(error)
+        if (!reply.sent) throw error
+        response.destroy()
+      } finally {
+        await backup.close().catch(interrupted)
+      }
+      return reply.hijack()
     },
   )
 }
 
-/** Yields the backup's file in chunks. Throws if the file is truncated. */
-async function* partsOf(backup: OpenBackup): AsyncGenerator<Buffer> {
+/**
+ * Sends the backup's file as fast as the client takes it, until the client leaves. Throws if the file is truncated.
+ * `begin` is called after the first read, so that an unreadable file still gets an error as its answer.
+ */
+async function sendFile(backup: OpenBackup, response: ServerResponse, begin: () => void): Promise<void> {
   const { sizeBytes } = backup.snapshot
-  for (let position = 0; position < sizeBytes; ) {
-    const chunk = Buffer.allocUnsafeSlow(Math.min(chunkBytes, sizeBytes - position))
-    const count = await backup.read(chunk, position)
+  const buffers = new ChunkBuffers(chunkBytes)
+  let position = 0
+  do {
+    if (response.destroyed) return
+    const { bytes, release } = buffers.take(sizeBytes - position)
+    const count = await backup.read(bytes, position)
     position += count
-    if (count < chunk.length)
+    if (count < bytes.length)
       throw new Error(`The snapshot file is truncated: ${sizeBytes - position} of its ${sizeBytes} bytes are missing`)
-    yield chunk
-  }
+    if (!response.headersSent) begin()
+    if (!(await write(response, bytes))) return
+    release()
+  } while (position < sizeBytes)
+  response.end()
+}
+
+/** Resolves with true when the bytes have left this process, or with false when the connection has ended. */
+function write(response: ServerResponse, bytes: Buffer): Promise<boolean> {
+  const { socket } = response.req
+  return new Promise((resolve) => {
+    if (socket.destroyed) return resolve(false)
+    // Node.js does not call back if the connection ends while the answer waits for an earlier one.
+    const closed = () => resolve(false)
+    socket.once('close', closed)
+    response.write(bytes, (error) => {
+      socket.off('close', closed)
+      resolve(!error)
+    })
+  })
 }

@@ -8,6 +8,7 @@ import type { SnapshotMetadata } from '../../raft/snapshot.ts'
 import { parseStoreCommand } from '../../store/command.ts'
 import { decodeStore } from '../../store/snapshot.ts'
 import { Store, type StoreResult } from '../../store/store.ts'
+import type { Tables } from '../../store/tables.ts'
 import type { CoreWith } from '../shared/core.ts'
 import type { Service } from '../shared/service.ts'
 import type { Readers } from './readers.ts'
@@ -91,15 +92,17 @@ export class StoreApplier {
 
   /**
    * Loads the store from the newest snapshot. The log must contain all entries after it. `isReplaced` says whether a
-   * newer snapshot has arrived meanwhile, which cannot happen before the node runs.
+   * newer snapshot has arrived meanwhile, which cannot happen before the node runs. `decoded` is the store of a
+   * snapshot that this node has just received.
    */
-  async load(isReplaced = () => false): Promise<void> {
+  async load(isReplaced = () => false, decoded: Tables | null = null): Promise<void> {
     const { storage, digest } = this.#core.options
     const stored = await storage.openSnapshot()
     if (stored === null) return
     const { metadata } = stored
     try {
-      const contents = await decodeStore(stored.store(), metadata, this.#core.nextTurn)
+      const isDecoded = decoded?.now.index === metadata.lastIncluded.index
+      const contents = isDecoded ? decoded : await decodeStore(stored.store(), metadata, this.#core.nextTurn)
       const kept = this.#core.beginning.isEmpty || this.#isStopped ? null : await storage.keptCommands()
       if (isReplaced()) return
       this.#core.loadedKept = kept
@@ -146,13 +149,13 @@ export class StoreApplier {
   }
 
   /** Loads the store from the leader's snapshot through `index`, once `durable` says that the snapshot is on disk. */
-  install(index: number, durable: Promise<void>): void {
+  install(index: number, durable: Promise<void>, decoded: Tables | null = null): void {
     this.#commitIndex = index
     this.#postponed = null
     const isReplaced = () => this.#state.name !== 'installing' || this.#state.loaded !== loaded
     const loaded: Promise<void> = durable.then(async () => {
       if (isReplaced() || this.#isStopped) return
-      await this.load(isReplaced)
+      await this.load(isReplaced, decoded)
       if (isReplaced() || this.#isStopped) return
       this.#become({ name: this.#hasRead ? 'discarding' : 'idle' })
       this.#core.guard(() => {

@@ -12,6 +12,7 @@ import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { SnapshotMetadata } from '../../raft/snapshot.ts'
 import { decodeStore } from '../../store/snapshot.ts'
+import type { Tables } from '../../store/tables.ts'
 import type { Events } from '../members/events.ts'
 import type { SnapshotChunk, SnapshotOffer } from '../peer-messages.ts'
 import type { IncomingSnapshot, SnapshotFile } from '../ports.ts'
@@ -39,6 +40,8 @@ interface Transfer {
   unwrittenBytes: number
   /** Number of offers of an older snapshot since the last chunk. */
   olderOffers: number
+  /** The store that the verification has decoded. It saves decoding the file again for the installation. */
+  tables: Tables | null
 }
 
 /**
@@ -104,10 +107,11 @@ export class Installation {
     else if (gate.admitsOrderedSnapshot && isInLog && isTermDurable) this.#offered(offer, 'ordered')
   }
 
-  /** The algorithm installs the complete snapshot. */
-  begin(): void {
+  /** The algorithm installs the complete snapshot. Returns its store, unless an earlier transfer has verified it. */
+  begin(): Tables | null {
     assert(this.#transfer?.state === 'complete', 'Cannot install a snapshot that has not arrived')
     this.#transfer.state = 'installing'
+    return this.#transfer.tables
   }
 
   /** Called in each turn, after the algorithm has decided. Drops a snapshot that the algorithm did not install. */
@@ -164,6 +168,7 @@ export class Installation {
       receivedBytes: 0,
       unwrittenBytes: 0,
       olderOffers: 0,
+      tables: null,
     }
     this.#transfer = transfer
     this.#do(transfer, async () => {
@@ -223,7 +228,8 @@ export class Installation {
   async #verify(transfer: Transfer, incoming: IncomingSnapshot, isCurrent: () => boolean): Promise<void> {
     const { options } = this.#core
     const snapshot = await incoming.finish(async (chunks, metadata) => {
-      return await decodeStore(chunks, metadata, this.#core.nextTurn)
+      transfer.tables = await decodeStore(chunks, metadata, this.#core.nextTurn)
+      return transfer.tables
     })
     if (!isCurrent()) return
     if (transfer.sender === 'ordered') return await this.#keep(transfer, snapshot)

@@ -3,6 +3,7 @@
 // sender runs until it is stopped, because only the algorithm knows whether the follower has installed the snapshot.
 
 import { exitCodes, FatalError } from '../../base/errors.ts'
+import { ChunkBuffers } from '../../base/large-files.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { Testimony } from '../../raft/fork.ts'
 import type { SnapshotAck } from '../peer-messages.ts'
@@ -47,6 +48,7 @@ export class SnapshotSender {
   readonly #options: SnapshotSenderOptions
   readonly #startedMs: number
   readonly #chunkBytes: number
+  readonly #buffers: ChunkBuffers
   #acknowledged = 0
   #next = 0
   /** Whether an offer has no answer yet. No chunks are sent until then. */
@@ -69,6 +71,7 @@ export class SnapshotSender {
     this.#options = options
     this.#startedMs = options.clock.monotonicMs()
     this.#chunkBytes = Math.min(options.chunkBytes ?? chunkBytes, chunkBytes)
+    this.#buffers = new ChunkBuffers(Math.min(this.#chunkBytes, this.file.sizeBytes))
     this.#paidMs = this.#startedMs
     this.#advancedMs = this.#startedMs
     this.#repeatMs = options.firstRepeatMs
@@ -177,9 +180,9 @@ export class SnapshotSender {
       })
       return
     }
-    const bytes = Buffer.allocUnsafeSlow(Math.min(this.#chunkBytes, this.file.sizeBytes - this.#next))
+    const { bytes, release } = this.#buffers.take(this.file.sizeBytes - this.#next)
     this.#paidMs = nowMs + (bytes.length / bytesPerSecond) * 1000
-    this.#read(bytes, this.#next)
+    this.#read(bytes, this.#next, release)
   }
 
   async #verify(): Promise<void> {
@@ -199,7 +202,7 @@ export class SnapshotSender {
     })
   }
 
-  #read(bytes: Buffer, offset: number): void {
+  #read(bytes: Buffer, offset: number, release: () => void): void {
     const { snapshot, onFailure } = this.#options
     this.#keepOpen(snapshot.read(bytes, offset))
       .then((count) => {
@@ -210,7 +213,7 @@ export class SnapshotSender {
           throw new FatalError(exitCodes.dataError, sentence)
         }
         // Another offer during the read may have changed the position.
-        if (!this.#isOffered && this.#next === offset) this.#send(bytes, offset)
+        if (!this.#isOffered && this.#next === offset) this.#send(bytes, offset, release)
         this.#pump()
       })
       .catch((error: unknown) => {
@@ -218,10 +221,10 @@ export class SnapshotSender {
       })
   }
 
-  #send(bytes: Buffer, offset: number): void {
+  #send(bytes: Buffer, offset: number, release: () => void): void {
     const { id, to, term, transport } = this.#options
     const { lastIncluded } = this.file
-    transport.send({ type: 'SnapshotChunk', from: id, to, term, lastIncluded, offset, bytes })
+    transport.send({ type: 'SnapshotChunk', from: id, to, term, lastIncluded, offset, bytes }, release)
     this.#next = offset + bytes.length
   }
 

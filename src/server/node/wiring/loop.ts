@@ -130,9 +130,9 @@ export class Loop implements Turns {
     for (const save of work.saves) {
       const durable = saves.begin(save, nowMs)
       if (save.snapshot === null) continue
-      installation.begin()
+      const tables = installation.begin()
       readers.jumpTo(save.snapshot, nowMs)
-      storeApplier.install(save.snapshot.lastIncluded.index, durable)
+      storeApplier.install(save.snapshot.lastIncluded.index, durable, tables)
     }
     installation.dropDeclined()
     const { commitState } = this.core.raft

@@ -204,7 +204,7 @@ export class Dialler {
   }
 
   /** Sends a message to the peer, in several frames if needed. Without a connection, the message is dropped. */
-  send(message: PeerMessage): void {
+  send(message: PeerMessage, onLeft?: () => void): void {
     const { maxFrameBytes } = this.#limits
     if (this.#writer === null) return
     for (const part of splitMessage(message, maxFrameBytes - maxHeaderBytes - prefixBytes)) {
@@ -213,7 +213,8 @@ export class Dialler {
         throw new Error(
           `Cannot send ${message.type} of ${encoded.sizeBytes} bytes: a frame has at most ${maxFrameBytes} bytes`,
         )
-      this.#writer.push(encoded)
+      // A message that was split has left only with all its parts, which no caller waits for.
+      this.#writer.push(onLeft !== undefined && part === message ? { ...encoded, onLeft } : encoded)
     }
     this.#awaitsAnswer = true
   }

@@ -23,6 +23,8 @@ export class SocketWriter {
   /** Frames that may be partly written. They cannot be dropped, because the stream would lose its frame boundaries. */
   #pieces: Uint8Array[] = []
   #pieceBytes = 0
+  /** `onLeft` of the frames in `#pieces`. */
+  readonly #leaving: (() => void)[] = []
   #urgent: Frame | null = null
   #scheduled = false
   #writes = 0
@@ -115,6 +117,7 @@ export class SocketWriter {
       if (frame === undefined) break
       this.#buffer.add(frame)
       bytes += frame.sizeBytes
+      if (frame.onLeft !== undefined) this.#leaving.push(frame.onLeft)
     }
     this.#pieces = this.#buffer.take()
     this.#pieceBytes = bytes
@@ -133,9 +136,13 @@ export class SocketWriter {
     const last = now.pop()
     if (last === undefined) return
     const write = ++this.#writes
+    const left = this.#pieces.length === 0 && this.#leaving.length > 0 ? this.#leaving.splice(0) : null
     this.#socket.cork()
     for (const piece of now) this.#socket.write(piece)
-    this.#socket.write(last, (error) => this.#written(write, error))
+    this.#socket.write(last, (error) => {
+      if (left !== null && !error) for (const onLeft of left) onLeft()
+      this.#written(write, error)
+    })
     this.#socket.uncork()
     // An empty buffer means that the kernel has accepted everything. Otherwise the callback reports when it has.
     if (this.#socket.writableLength === 0) return

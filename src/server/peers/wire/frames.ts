@@ -23,6 +23,8 @@ export interface Frame {
   readonly body: readonly Uint8Array[]
   /** Prefix, header and body. */
   readonly sizeBytes: number
+  /** Called when the socket no longer needs the body. */
+  readonly onLeft?: () => void
 }
 
 const noBody: readonly Uint8Array[] = []

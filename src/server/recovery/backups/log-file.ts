@@ -14,6 +14,7 @@
 // Little-endian throughout.
 
 import { crc32 } from '../../../common/checksums.ts'
+import { SteadyWriter } from '../../base/large-files.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { createDurably, type Disk, type ReadOnlyDisk, withFile } from '../../storage/disk/disk.ts'
 import { readU32, readU48, writeU32, writeU48 } from '../../storage/little-endian.ts'
@@ -75,9 +76,10 @@ export async function writeLogFile(disk: Disk, directory: string, content: NewLo
   writeU32(header, 28, crc32(header.subarray(0, 28)))
   // The leading zeros sort these names before those of backups, so that the last name is still the newest backup.
   const name = `${[first, last].map(({ index }) => String(index).padStart(16, '0')).join('-')}.log`
-  await createDurably(disk, directory, name, (file) => {
-    file.write(header, 0)
-    file.write(content.records, headerBytes)
+  await createDurably(disk, directory, name, async (file) => {
+    const writer = new SteadyWriter(file)
+    await writer.write(header)
+    await writer.write(content.records)
   })
 }
 

@@ -2,6 +2,7 @@
 // with the system's error, and nothing here retries. A path is the path of a directory and a name, joined with '/'.
 
 import { hasCode } from '../../base/errors.ts'
+import type { HeldFile } from '../../base/large-files.ts'
 import type { DiskRoom } from '../../node/ports.ts'
 
 export interface Disk {
@@ -17,6 +18,8 @@ export interface Disk {
   /** Replaces `to` atomically. Durable after `syncDirectory`, like `create` and `remove`. */
   rename(from: string, to: string): Promise<void>
   remove(path: string): Promise<void>
+  /** Like `remove`, but a large file keeps its space, and is returned for `finishRemoval` (base/large-files.ts). */
+  removeName(path: string): Promise<HeldFile | null>
   syncDirectory(path: string): Promise<void>
   /** Free space for files in the directory, and the size of its disk. A quota may allow less. */
   room(directory: string): Promise<DiskRoom>

@@ -1,5 +1,5 @@
-// The real disk. In the storage, only this file and the directory lock import node:fs. It uses descriptors and
-// callbacks, because every append needs a sync, and a sync through FileHandle costs more.
+// The real disk. In the storage, only this file, held-file.ts and the directory lock import node:fs. It uses
+// descriptors and callbacks, because every append needs a sync, and a sync through FileHandle costs more.
 
 import {
   chown,
@@ -23,6 +23,7 @@ import { promisify } from 'node:util'
 import { hasCode } from '../../base/errors.ts'
 import { blockBytes } from './block-size.ts'
 import type { Disk, DiskFile, OpenMode } from './disk.ts'
+import { holdDuring } from './held-file.ts'
 
 const flags: Readonly<Record<OpenMode, string>> = { read: 'r', update: 'r+', create: 'w+' }
 const zeros = Buffer.alloc(256 * 1024)
@@ -59,6 +60,7 @@ export const nodeDisk: Disk = {
   },
   rename: promisify(rename),
   remove: promisify(unlink),
+  removeName: (path) => holdDuring(path, () => nodeDisk.remove(path)),
   syncDirectory,
   async room(directory) {
     const stats = await promisify(statfs)(directory)

@@ -21,6 +21,17 @@ export function serialDisk(disk: Disk, onError: (error: unknown) => void = () =>
     open: (path, mode: OpenMode) => inTurn(async () => new SerialFile(await disk.open(path, mode), inTurn, onError)),
     rename: (from, to) => inTurn(() => disk.rename(from, to)),
     remove: (path) => inTurn(() => disk.remove(path)),
+    async removeName(path) {
+      const file = await inTurn(() => disk.removeName(path))
+      return (
+        file && {
+          ...file,
+          isInUse: () => inTurn(() => file.isInUse()),
+          shorten: (sizeBytes) => inTurn(() => file.shorten(sizeBytes)),
+          close: () => inTurn(() => file.close()),
+        }
+      )
+    },
     syncDirectory: (path) => inTurn(() => disk.syncDirectory(path)),
   }
 }

@@ -10,6 +10,7 @@
 // soon as any write finds no space.
 
 import { StorageFullError } from '../../base/errors.ts'
+import { finishRemoval, type HeldFile } from '../../base/large-files.ts'
 import { Sleeper } from '../../base/sleeper.ts'
 import type { Disk } from './disk.ts'
 import { createDurably, fileSize, isDiskFull, temporaryEnding, unlessMissing } from './disk.ts'
@@ -85,12 +86,14 @@ export class Space {
   #removals: Promise<void> = Promise.resolve()
   /** Times the pause between two chunks while the reserve file is written. */
   readonly #sleeper: Sleeper
+  readonly #removalPause: Sleeper
 
   private constructor(options: SpaceOptions, missingBytes: number) {
     this.#options = options
     this.#missingBytes = missingBytes
     this.#besideBytes = options.besideBytes
     this.#sleeper = new Sleeper(options)
+    this.#removalPause = new Sleeper(options)
   }
 
   /**
@@ -228,8 +231,29 @@ export class Space {
   remove(name: string): void {
     const { disk, directory } = this.#options
     this.removeBy(async () => {
-      await disk.remove(`${directory}/${name}`).catch(unlessMissing)
-      await disk.syncDirectory(directory)
+      const file = await disk.removeName(`${directory}/${name}`).catch(unlessMissing)
+      await this.#finishRemoval(file ?? null)
+    })
+  }
+
+  /** Removes the name of a temporary file now. A large file is then freed in the background. */
+  async discard(path: string): Promise<void> {
+    const file = await this.#options.disk.removeName(path)
+    if (file === null) return
+    // On a full disk, `finishRemoval` has closed the file, so there is nothing to repeat.
+    this.removeBy(() =>
+      this.#finishRemoval(file).catch((error) => (isDiskFull(error) ? undefined : Promise.reject(error))),
+    )
+  }
+
+  #finishRemoval(file: HeldFile | null): Promise<void> {
+    const { disk, directory } = this.#options
+    // The next snapshot is about as large as this file, and must not fail for space that is about to be free.
+    const wantedBytes = (file?.sizeBytes ?? 0) + this.#missingBytes + this.#besideBytes
+    return finishRemoval(file, {
+      syncDirectory: () => disk.syncDirectory(directory),
+      sleep: async (ms) => (this.#closed ? undefined : await this.#removalPause.sleep(ms)),
+      isUrgent: async () => this.#closed || this.#isFull || (await disk.room(directory)).freeBytes < wantedBytes,
     })
   }
 
@@ -266,6 +290,7 @@ export class Space {
     this.#closed = true
     this.#unschedule()
     this.#wakeAll()
+    this.#removalPause.wake()
     this.#sleeper.wake()
     await this.#restoring
   }

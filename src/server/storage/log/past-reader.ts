@@ -55,8 +55,11 @@ function scan({ disk, directory, identity }: Source, segment: number, page: Page
   return withFile(disk.open(`${directory}/${segmentName(segment)}`, 'read'), async (file) => {
     let window: Buffer = Buffer.alloc(0)
     let windowOffset = 0
+    let buffer = window
     async function read(offset: number, bytes: number): Promise<void> {
-      const buffer = Buffer.allocUnsafeSlow(Math.max(bytes, windowBytes))
+      // The page's entries point into the buffer, so it is reused only during the search for the first one.
+      if (page.entries.length > 0 || buffer.length < bytes)
+        buffer = Buffer.allocUnsafeSlow(Math.max(bytes, windowBytes))
       window = buffer.subarray(0, await file.read(buffer, offset))
       windowOffset = offset
     }

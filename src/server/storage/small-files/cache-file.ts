@@ -4,9 +4,9 @@
 
 import { crc32 } from '../../../common/checksums.ts'
 import { messageOf } from '../../base/errors.ts'
+import { SteadyWriter } from '../../base/large-files.ts'
 import { fieldsOf, parseJson } from '../../json/json.ts'
 import { createDurably, type Disk, readWhole } from '../disk/disk.ts'
-import { SteadyWriter } from '../disk/steady-writer.ts'
 
 export interface CacheFileOptions {
   /** The disk handle for slow background work. */

@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
 import { InvalidSnapshotError, StorageFullError } from '../../base/errors.ts'
+import { SteadyWriter } from '../../base/large-files.ts'
 import type { CheckStore, IncomingSnapshot, SnapshotFile } from '../../node/ports.ts'
 import type { SnapshotMetadata } from '../../raft/snapshot.ts'
 import { type Disk, isDiskFull } from '../disk/disk.ts'
 import type { Space } from '../disk/space.ts'
-import { SteadyWriter } from '../disk/steady-writer.ts'
 import type { VerifiedSnapshot } from './snapshot-file.ts'
 import { SnapshotFileError } from './snapshot-file.ts'
 import { OpenSnapshot, verifySnapshot } from './stored-snapshot.ts'
@@ -109,7 +109,7 @@ export class IncomingFile implements IncomingSnapshot {
         const invalid = asInvalid(error)
         // After a disk failure the process must stop immediately, so nothing is cleaned up first.
         if (invalid === null && !isDiskFull(error)) throw this.#options.failed(error)
-        await this.#discard()
+        await this.#discard({ isUrgent: invalid === null })
         throw invalid ?? (await this.#full(error))
       }
     })
@@ -124,13 +124,14 @@ export class IncomingFile implements IncomingSnapshot {
   }
 
   /** Frees the space. If the removal fails, the next start removes the file. */
-  async #discard(): Promise<void> {
+  async #discard({ isUrgent = false } = {}): Promise<void> {
     const exists = this.#writer !== null || this.#verified !== null
     const writer = this.#writer
     this.#writer = null
     this.#verified = null
     await writer?.close().catch(() => {})
-    if (exists) await this.#options.background.remove(this.path).catch(() => {})
+    const { background, space } = this.#options
+    if (exists) await (isUrgent ? background.remove(this.path) : space.discard(this.path)).catch(() => {})
   }
 }
 

@@ -5,13 +5,13 @@
 import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
 import { StorageFullError } from '../../base/errors.ts'
+import { SteadyWriter } from '../../base/large-files.ts'
 import type { IncomingSnapshot, SnapshotFile, StoredSnapshot } from '../../node/ports.ts'
 import type { EntryId } from '../../raft/entry.ts'
 import type { SnapshotMetadata } from '../../raft/snapshot.ts'
 import { DamageError, diskFailure } from '../damage.ts'
 import type { Disk, DiskFile } from '../disk/disk.ts'
 import { createTemporary, isDiskFull, temporaryEnding } from '../disk/disk.ts'
-import { SteadyWriter } from '../disk/steady-writer.ts'
 import { IncomingFile, type IncomingOptions } from './incoming-snapshot.ts'
 import type { FirstSnapshot } from './kept-commands.ts'
 import { type RecoveredSnapshots, verifyNamed } from './recover-snapshots.ts'
@@ -244,7 +244,9 @@ export class SnapshotStore {
       if (this.#lackedAfterBytes > 0) this.#pruneTo(1)
       await space.lend(Math.max(this.#lackedAfterBytes + 1, this.newest?.sizeBytes ?? 0))
       const fitting = parts.splice(0).map((part) => this.#whileItFits(part, written))
-      await createTemporary(disk, temporary, (file) => writeSnapshot(file, encoder, fitting))
+      // If the disk itself has ended the snapshot, its space is needed at once.
+      const remove = (path: string) => (source.failure === null ? disk.remove(path) : space.discard(path))
+      await createTemporary({ ...disk, remove }, temporary, (file) => writeSnapshot(file, encoder, fitting))
       await this.#name(disk, temporary, encoder.verified)
       this.#lackedAfterBytes = 0
       space.freed()
@@ -312,7 +314,7 @@ export class SnapshotStore {
       if (this.#stored.some((one) => one.index === lastIncluded.index)) {
         // Snapshots through the same entry hold the same state (State Machine Safety, §5.4.3), so the existing one is
         // kept.
-        await disk.remove(temporary)
+        await this.#options.space.discard(temporary)
         return
       }
       await disk.rename(temporary, this.#path(lastIncluded))
