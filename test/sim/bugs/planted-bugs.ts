@@ -12,6 +12,7 @@ import { foundingBugs } from './founding.ts'
 import { hopBugs } from './hops.ts'
 import { instanceBugs } from './instances.ts'
 import { jobBugs } from './jobs.ts'
+import { largeFileBugs } from './large-files.ts'
 import { listenerBugs } from './listeners.ts'
 import { nodeApplyingBugs } from './node/applying.ts'
 import { nodeDiskBugs } from './node/disk.ts'
@@ -50,6 +51,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...nodeWritesBugs,
   ...raftBugs,
   ...storageBugs,
+  ...largeFileBugs,
   ...storeBugs,
   ...jobBugs,
   ...workflowBugs,

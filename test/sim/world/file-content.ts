@@ -30,6 +30,11 @@ export class FileContent {
     this.#bytes.fill(0, from, to)
   }
 
+  shorten(size: number): void {
+    this.zero(size, this.#size)
+    this.#size = size
+  }
+
   read(into: Uint8Array, position: number): number {
     const end = Math.min(position + into.length, this.#size)
     if (end <= position) return 0

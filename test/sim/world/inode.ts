@@ -122,6 +122,12 @@ export class Inode {
     this.cache = this.durable.copy()
   }
 
+  /** The new size is durable at once, which is the worst case for a name that a power loss brings back. */
+  shorten(size: number): void {
+    this.flush(this.#sequence)
+    for (const content of [this.cache, this.durable]) content.shorten(Math.min(size, content.size))
+  }
+
   rot(position: number, bit: number): void {
     this.durable.flip(position, bit)
     this.cache.flip(position, bit)

@@ -146,6 +146,7 @@ export class Network {
   readonly #newAddresses = new Map<NodeId, string>()
   readonly #endpoints = new Map<NodeId, Endpoint>()
   readonly #connections = new Map<string, Connection>()
+  readonly #onFirstArrival = new WeakMap<SnapshotChunk, () => void>()
   /** By sender and receiver. A key of both would have to be built and hashed for each message. */
   readonly #lanes = new Map<NodeId, Map<NodeId, Lane>>()
   /** Some bulk link is reconnecting until this time. */
@@ -181,7 +182,7 @@ export class Network {
     const wishes: Wishes = { members: new Set(), guests: new Set(), wanted: null }
     return {
       start: async (events) => this.#attach(process, events, wishes),
-      send: (message) => this.#send(owner, message),
+      send: (message, onLeft) => this.#send(owner, this.#borrowed(message, onLeft)),
       // Every node here runs the production code.
       reject: (from, reason) => this.#world.violated('only possible messages', `${id} rejects ${from}: ${reason}`),
       disconnect: (other) => this.reset(id, other),
@@ -578,6 +579,19 @@ export class Network {
     })
   }
 
+  /** A chunk's buffer is needed until the chunk first arrives. The receiver gets a copy, as it does from a socket. */
+  #borrowed(message: PeerMessage, onLeft?: () => void): PeerMessage {
+    if (message.type !== 'SnapshotChunk') return message
+    const copy = { ...message, bytes: Buffer.from(message.bytes) }
+    this.#onFirstArrival.set(copy, () => {
+      this.#onFirstArrival.delete(copy)
+      if (!copy.bytes.equals(message.bytes))
+        this.#world.violated('bytes stay until they have left', `${message.from} has overwritten a chunk on its way`)
+      onLeft?.()
+    })
+    return copy
+  }
+
   #send(owner: Owner, message: PeerMessage): void {
     const { from, to } = message
     this.#events.sent(owner, message)
@@ -634,7 +648,6 @@ export class Network {
     if (lane.bulkFreeAtMs - nowMs > maxBulkQueueMs) return
     const takenMs = bulkBytes(message) / Math.min(this.#options.bulkBytesPerMs, lane.bytesPerMs)
     lane.bulkFreeAtMs = Math.min(Math.max(lane.bulkFreeAtMs, nowMs) + takenMs, nowMs + maxBulkQueueMs)
-    // The bytes need no copy, because the sender reads each chunk into a new buffer.
     this.#deliverBulk(message, connection, lane)
     const mayRepeat = message.type === 'SnapshotChunk'
     if (mayRepeat && this.#random.chance(this.duplicateChance)) this.#deliverBulk(message, connection, lane)
@@ -660,6 +673,7 @@ export class Network {
     this.#world.at(receiver.owner, atMs, () => {
       if (!isThere()) return
       if (this.#world.trace.isTold) this.#world.tell(message.to, `recv  ${describeMessage(message)}`)
+      if (message.type === 'SnapshotChunk') this.#onFirstArrival.get(message)?.()
       this.#events.received(message)
       receiver.events.received(copy)
     })

@@ -2,6 +2,7 @@
 // not synced. Each process uses the disk through its own mount. A crash disables the mount, so that leftover work of a
 // dead process cannot write.
 
+import type { HeldFile } from '../../../src/server/base/large-files.ts'
 import type { DiskRoom } from '../../../src/server/node/ports.ts'
 import type { Disk, DiskFile, OpenMode } from '../../../src/server/storage/disk/disk.ts'
 import { FileContent } from '../../sim/world/file-content.ts'
@@ -19,6 +20,7 @@ export type OperationKind =
   | 'read'
   | 'write'
   | 'zeroFill'
+  | 'shorten'
   | 'sync'
   | 'close'
 
@@ -55,6 +57,8 @@ export class MemoryDisk {
   capacityBytes = Number.POSITIVE_INFINITY
   /** How many bytes of a write the disk accepts, although it has room for all. Fewer than requested cause ENOSPC. */
   takes: (operation: Operation) => number = ({ bytes }) => bytes
+  /** A larger file is freed in steps of this size. */
+  stepBytes = Number.POSITIVE_INFINITY
   readonly #directories = new Map<string, Directory>()
   readonly #counts = new Map<OperationKind, number>()
   #boot = 0
@@ -207,6 +211,7 @@ export class MemoryDisk {
 }
 
 class Mount implements Disk {
+  readonly #files = new WeakMap<Inode, MountedFile[]>()
   readonly #machine: MemoryDisk
   readonly #boot: number
 
@@ -232,7 +237,13 @@ class Mount implements Disk {
     if (mode === 'create') names.change({ set: [name, new Inode()] })
     const inode = names.live.get(name)
     if (!inode) throw systemError('ENOENT', 'no such file', path)
-    return new MountedFile(this.#machine, this.#boot, path, inode, mode !== 'read')
+    const file = new MountedFile(this.#machine, this.#boot, path, inode, mode !== 'read')
+    this.#files.set(inode, [...this.#openFilesOf(inode), file])
+    return file
+  }
+
+  #openFilesOf(inode: Inode): MountedFile[] {
+    return this.#files.get(inode)?.filter(({ isOpen }) => isOpen) ?? []
   }
 
   async rename(from: string, to: string): Promise<void> {
@@ -252,6 +263,24 @@ class Mount implements Disk {
     const names = this.#machine.directory(directory)
     if (!names.live.has(name)) throw systemError('ENOENT', 'no such file', path)
     names.change({ remove: name })
+  }
+
+  async removeName(path: string): Promise<HeldFile | null> {
+    const [directory, name] = split(path)
+    const inode = this.#machine.directory(directory).live.get(name)
+    await this.remove(path)
+    const { stepBytes } = this.#machine
+    if (inode === undefined || inode.cache.size <= stepBytes) return null
+    return {
+      sizeBytes: inode.cache.size,
+      stepBytes,
+      isInUse: async () => this.#openFilesOf(inode).length > 0,
+      shorten: async (position) => {
+        await this.#machine.wait({ kind: 'shorten', path, position, bytes: inode.cache.size - position }, this.#boot)
+        inode.shorten(position)
+      },
+      close: () => this.#wait('close', path),
+    }
   }
 
   async syncDirectory(path: string): Promise<void> {
@@ -285,6 +314,10 @@ class MountedFile implements DiskFile {
     this.#path = path
     this.#inode = inode
     this.#writable = writable
+  }
+
+  get isOpen(): boolean {
+    return this.#open
   }
 
   async size(): Promise<number> {

@@ -1,6 +1,7 @@
 // Taking a snapshot over the API, and downloading a snapshot as a backup.
 
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { connect } from 'node:net'
@@ -64,6 +65,23 @@ for (const sizeBytes of [0, 1, 256 * 1024, 3 * MiB + 17]) {
     await until('the file is closed', () => backup.closed === 1)
   })
 }
+
+test('a client that lets its socket fill up gets every byte, although the node reuses its buffer', async (t) => {
+  const backup = new FakeBackup(randomBytes(24 * MiB))
+  const read = t.mock.method(backup, 'read')
+  const { port, send } = await startWith(t, backup)
+  const { response } = await begin(port)
+  for (let reads = -1; reads < backup.reads.length; await send('GET', '/livez')) reads = backup.reads.length
+  assert.ok(Buffer.concat(await response.toArray()).equals(backup.bytes))
+  assert.equal(new Set(read.mock.calls.map(({ arguments: [into] }) => into.buffer)).size, 1)
+})
+
+test('a backup whose first read fails is answered with the problem, and closed', async (t) => {
+  const backup = new FakeBackup(10)
+  backup.beforeRead = () => Promise.reject(new SnapshotError('snapshot-failed', 'Why.'))
+  const reply = await (await startWith(t, backup)).send('GET', '/v1/snapshot')
+  assert.deepEqual([reply.status, reply.json.detail, backup.closed], [503, 'Why.', 1])
+})
 
 test('the backup file is not read far ahead of a slow client', async (t) => {
   const backup = new FakeBackup(large)

@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { Packr } from 'msgpackr'
 import { until } from '../../../../scripts/harness/until.ts'
 import type { PeerMessage } from '../../../../src/server/node/peer-messages.ts'
@@ -61,6 +62,31 @@ describe('bulk link', () => {
       proxy.link('bulk').release()
       await chunksArrive(a, b.events)
     }))
+
+  for (const isEncrypted of [true, false])
+    test(`a chunk's buffer may be overwritten once it has left, ${isEncrypted ? 'with' : 'without'} TLS`, () =>
+      withBench(
+        async (bench) => {
+          const { a, b, proxy } = await proxied(bench)
+          proxy.link('bulk').hold()
+          const before = chunks(b.events.messages).length
+          let [sent, left] = [0, 0]
+          // Fill the socket, so that chunks wait in this process.
+          while (sent - left < 8) {
+            assert.ok(sent < 1000, 'chunks count as gone although the other end reads nothing')
+            const buffer = Buffer.from(bytes)
+            a.transport.send(chunk(sent++, buffer), () => {
+              buffer.fill(0)
+              left++
+            })
+            await setImmediate()
+          }
+          proxy.link('bulk').release()
+          await until('all chunks arrive', () => chunks(b.events.messages).length === before + sent && left === sent)
+          for (const each of chunks(b.events.messages).slice(before)) assert.ok(bytes.equals(each.bytes))
+        },
+        isEncrypted ? undefined : unprotected,
+      ))
 
   test('a bulk link that was cut is dialled again, and only its return is reported', () =>
     withBench(async (bench) => {

@@ -15,6 +15,8 @@ const smoke = [
   'compacts past the snapshot',
   'bytes of the log cause no snapshot',
   'log keeps entries of any size',
+  'large file: buffer reused before its chunk has left',
+  'large file: shortened while it is sent',
   'commands lost after a restore',
   'member with an emptied disk accepted',
   'lost acknowledgement never corrected',
