@@ -39,6 +39,7 @@ import {
 } from './bench/service-cases.ts'
 import { measureExpiry, measureLocks, measureWatches } from './bench/store.ts'
 import { floor, installedEtcd, type System, sidecar } from './bench/systems.ts'
+import { incidents, measureTail, tailCases } from './bench/tail.ts'
 import { loads, measureThroughput } from './bench/throughput.ts'
 import { measureCommands, measureLoading, measureTransfers } from './bench/wallets.ts'
 import { measureDelivered, measureDisk, measureListeners, measurePauses } from './bench/webhooks.ts'
@@ -68,21 +69,21 @@ const partsWithCases = [
   'history',
   'backups',
   'routing',
+  'tail',
   'zones',
 ]
 const hasCases = partsWithCases.includes(part)
 if (options.case !== undefined && (!hasCases || part === 'clients'))
   refuse(
-    '--case without --load application, or --part headline, jobs, machine, webhooks, store, fleet, history, backups, routing or zones',
+    '--case without --load application, or --part headline, jobs, machine, webhooks, store, fleet, history, backups, routing, tail or zones',
   )
 if (part === 'routing' && whyNoProxy('haproxy')) refuse('--part routing without HAProxy: run "apt-get install haproxy"')
-const rounds = count(
-  'rounds',
-  options.rounds ?? (part === 'fail-over' ? '50' : part === 'jobs' ? '7' : hasCases ? '6' : '12'),
-)
-const usualSeconds = part === 'zones' ? '0.7' : hasCases && part !== 'jobs' && part !== 'headline' ? '2' : '1'
+const usualRounds = { 'fail-over': '50', jobs: '7', tail: '3' }[part] ?? (hasCases ? '6' : '12')
+const rounds = count('rounds', options.rounds ?? usualRounds)
+// At the rate of the part tail, a regular snapshot comes every 25 seconds.
+const usualSeconds = { zones: '0.7', jobs: '1', headline: '1', tail: '26' }[part] ?? (hasCases ? '2' : '1')
 const seconds = positive('seconds', options.seconds ?? usualSeconds)
-const warmUpSeconds = positive('warm-up', options['warm-up'] ?? (part === 'zones' ? '1.5' : '3'))
+const warmUpSeconds = positive('warm-up', options['warm-up'] ?? { zones: '1.5', tail: '7' }[part] ?? '3')
 const turns = { rounds, forMs: seconds * 1000, warmUpMs: warmUpSeconds * 1000 }
 const delays = {
   hopMs: positiveOrZero('hop-ms', options['hop-ms'] ?? '0.75'),
@@ -246,6 +247,18 @@ ended: when the last error arrived. The users send about 50 requests per second,
         measureRouting([ours, ...others], name, { replaySeconds: size ?? 60, rounds }),
       ),
   },
+  tail: {
+    columns: `Each write counts from its scheduled time, during the event and its aftermath. event s: the event alone.
+failed: writes that got an error. elections: growth of the term.`,
+    measure(systems) {
+      const names = chosenCases(tailCases)
+      const installed = etcd()
+      if (installed.length > 0 && names.includes('backup') && spawnSync('etcdctl', ['version']).error !== undefined)
+        refuse('--case backup without etcdctl: run "apt-get install etcd-client", or add --without etcd')
+      const sidecars = systems.filter(({ checkout }) => checkout !== undefined)
+      return measureTail([...sidecars, ...installed], names, { ...turns, megabytes: size })
+    },
+  },
   'fail-over': {
     columns:
       'Time until a client of another node can write. all started: measured from the moment when the last node accepts connections.',
@@ -297,6 +310,7 @@ for (const { case: name, ratios } of summarize(measurements, [ours.name, adapter
 }
 for (const { name } of others) console.log(differences(results, name))
 for (const remark of remarks) console.log(remark)
+if (part === 'tail') for (const incident of incidents(all)) console.log(incident)
 if (options.json !== undefined) {
   const machine = { node: process.version, cpu: cpus()[0]?.model, cores: cpus().length }
   const commits = [project, ...against].map((given) => (existsSync(given) ? commitOf(given) : given))

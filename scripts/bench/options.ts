@@ -11,8 +11,9 @@ const usage = `npm run bench -- [OPTIONS]
   --without A,B,…   leaves out some of floor, etcd, bullmq-adapter, bullmq, bullmq-replicas, rabbitmq and restate
                     floor is a tiny Node.js program that only writes each request to three disks
   --part PART       throughput (default), headline, jobs, clients, machine, webhooks, store, fleet, routing,
-                    zones, history, backups, fail-over, log or snapshots
-  --rounds N        default 12, 7 for jobs, 6 for other cases, 50 for fail-over; four times as many halve the noise
+                    zones, history, backups, tail, fail-over, log or snapshots
+  --rounds N        default 12, 7 for jobs, 3 for tail, 6 for other cases, 50 for fail-over;
+                    four times as many halve the noise
   --json FILE       writes the results and all measurements
   --pin A/B/C/D     cores of the leader, of each follower and of the load, as taskset takes them: 0/1/2/3-5
 Only for --part throughput, headline, jobs, clients, machine, webhooks, store, fleet and history:
@@ -99,6 +100,13 @@ Cases of --part routing, which counts failed requests through HAProxy, and takes
   dead                the leader's application dies
   transferred         the same, right after a transfer has made its node the leader
   replay              60 seconds of replay, after the leader's application has restarted
+Cases of --part tail, which times 200 writes per second through a follower, during an event and 3.5 seconds after it.
+It takes --case, --size (in MB), --warm-up (default 7) and --profile, which repeats each event once more:
+  empty               an empty store for --seconds (default 26, which includes a regular snapshot); beside etcd
+  backup              300 MB of keys: "raft-sidecar snapshot FILE" through the leader; beside "etcdctl snapshot save"
+  rejoin              300 MB of keys: the other follower starts empty, until it answers a read; beside etcd
+  snapshot            50 MB in a machine: a snapshot of the instance that gets the writes
+  compare             50 MB in a machine: "raft-sidecar compare"
 Only for --part zones and clients; with either option, the clients get both delays and use a follower:
   --hop-ms N        time of a message from one node to another, default 0.75
   --sync-ms N       time of each fsync, default 2
@@ -145,6 +153,7 @@ const optionsOfLoad = [
 ]
 const optionsOfDelays = ['hop-ms', 'sync-ms']
 const unusedByZones = ['load', 'clients', 'profile', 'size', 'packages', 'with-options']
+const unusedByTail = ['load', 'clients', 'packages', 'servers', 'with-options', 'writes']
 const unusedByRouting = ['pin', ...optionsOfLoad.filter((name) => name !== 'case' && name !== 'size')]
 
 export function readOptions(args: string[]) {
@@ -170,6 +179,7 @@ export function readOptions(args: string[]) {
 
 function unusedBy(part: string): readonly string[] {
   if (part === 'zones') return unusedByZones
+  if (part === 'tail') return [...optionsOfDelays, ...unusedByTail]
   if (part === 'clients') return []
   if (part === 'routing' || part === 'backups') return [...optionsOfDelays, ...unusedByRouting]
   return partsWithoutLoad.includes(part) ? [...optionsOfDelays, ...optionsOfLoad] : optionsOfDelays

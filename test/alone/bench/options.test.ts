@@ -13,6 +13,7 @@ test('the benchmark refuses a wrong option at once, with one line that names it'
     [() => readOptions(['--part', 'fail-over', '--seconds', '1']), /--seconds: it has no effect/],
     [() => readOptions(['--part', 'jobs', '--hop-ms', '1']), /--hop-ms: it has no effect/],
     [() => readOptions(['--part', 'zones', '--clients', '1']), /--clients: it has no effect/],
+    [() => readOptions(['--part', 'tail', '--clients', '1']), /--clients: it has no effect/],
     [() => readOptions(['--against', import.meta.dirname]), /it has no package\.json/],
     [() => readOptions(['--json', join(import.meta.dirname, 'missing/out.json')]), /--json .* write to/],
     [() => readOptions(['--json', import.meta.dirname]), /--json .* write to/],
