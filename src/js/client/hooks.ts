@@ -9,6 +9,7 @@ import { finished } from 'node:stream/promises'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
 import { secretOfEnvironment } from './credential.ts'
 import { exactJson, type Json } from './exact-json.ts'
+import { beginDigestKey, sendDigestLater } from './hooks/background-digest.ts'
 import { readBatch } from './hooks/batch.ts'
 import { closeLast, liftTimeLimit } from './hooks/connections.ts'
 import { type Apply, type ApplyBatch, CommandApplier } from './hooks/delivery.ts'
@@ -145,6 +146,7 @@ const known: Readonly<Record<keyof HooksOptions, true>> = {
   deterministic: true,
   digest: true,
   [reportKey]: true,
+  [beginDigestKey]: true,
   secret: true,
   json: true,
   maxBodyBytes: true,
@@ -238,9 +240,14 @@ export function createHooks(options: HooksOptions): Hooks {
       digest: {
         GET: (request, response) => {
           signature?.check(request.headers, '')
-          return inTurn(stateQueue, response, async () =>
-            jsonReply(200, { position: await delivery.position(), digest: checkDigest(await digest()) }),
-          )
+          return inTurn(stateQueue, response, async () => {
+            const position = await delivery.position()
+            const timeoutMs = Number(request.headers['raft-timeout-ms'])
+            const compute = timeoutMs > 0 ? await options[beginDigestKey]?.(timeoutMs) : undefined
+            if (compute === undefined) return jsonReply(200, { position, digest: checkDigest(await digest()) })
+            void sendDigestLater(response, { position, compute }, onError)
+            return null
+          })
         },
       },
     }),

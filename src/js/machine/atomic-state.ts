@@ -5,6 +5,7 @@ import { Drafts } from './drafts/drafts.ts'
 import { guardAll } from './guards.ts'
 import { type Mutation, StateHash } from './hash/state-hash.ts'
 import type { DraftOwner } from './late-use.ts'
+import type { Recorder } from './snapshots/recorder.ts'
 
 export type TryResult<Result> = { readonly result: Result } | { readonly error: unknown }
 
@@ -15,7 +16,7 @@ export interface AtomicState {
   /** From 0 to 2 ** 32 - 1. */
   readonly hash: number
   /** An error in the answer means that nothing has changed. If `run` itself throws, the state is damaged. */
-  run<Result>(command: (state: object) => Result, owner?: DraftOwner): TryResult<Result>
+  run<Result>(command: (state: object) => Result, owner?: DraftOwner, recorder?: Recorder): TryResult<Result>
 }
 
 export class DraftedState implements AtomicState {
@@ -30,7 +31,7 @@ export class DraftedState implements AtomicState {
     this.hash = this.#hasher.of(state) >>> 0
   }
 
-  run<Result>(command: (state: object) => Result, owner?: DraftOwner): TryResult<Result> {
+  run<Result>(command: (state: object) => Result, owner?: DraftOwner, recorder?: Recorder): TryResult<Result> {
     const drafts = new Drafts(this.state, owner)
     let result: Result
     let changes: readonly Mutation[]
@@ -43,6 +44,7 @@ export class DraftedState implements AtomicState {
       drafts.isOver = true
     }
     if (changes.length > 0) {
+      recorder?.keep(changes)
       this.#hasher.commit(changes)
       this.hash = this.#hasher.of(this.state) >>> 0
     }

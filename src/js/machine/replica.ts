@@ -19,7 +19,15 @@ import {
 } from './log-commands.ts'
 import { OverdueTimers } from './overdue-timers.ts'
 import type { Rules, RunCommand } from './rules.ts'
-import { readContents, type SavedError, type StateSize, stateBytesIn, writeContents } from './snapshots/format.ts'
+import {
+  readContents,
+  type SavedError,
+  type StateSize,
+  stateBytesIn,
+  writeContents,
+  writeForDigest,
+} from './snapshots/format.ts'
+import { Recorder } from './snapshots/recorder.ts'
 import { readState } from './snapshots/state-reader.ts'
 import type { Timer } from './timers.ts'
 import { refuseUnknownRules, upgrade } from './upgrades.ts'
@@ -46,6 +54,7 @@ function failure(code: NonNullable<LogResult['error']>): Fields {
 
 /** One copy of the user's state machine, to which the log's commands are applied. */
 export class Replica {
+  readonly recorder = new Recorder()
   readonly #rules: Rules
   readonly #observer: Observer
   readonly #makeAtomic: (state: object) => AtomicState
@@ -100,9 +109,15 @@ export class Replica {
 
   /** Yields a snapshot of the current state in pieces. Commands may be applied between the pieces. */
   write(errors: readonly SavedError[] = []): Generator<string> {
-    return writeContents(this.contents, errors, (size) => {
+    const onSize = (size: StateSize) => {
       this.#size = size
-    })
+    }
+    return writeContents(this.contents, this.recorder, { errors, onSize })
+  }
+
+  /** Like `write`, for the text that the digest hashes. */
+  writeForDigest(): Generator<string> {
+    return writeForDigest(this.contents, this.recorder)
   }
 
   /** Replaces the state with the snapshot. Changes nothing when it throws. */
@@ -165,6 +180,7 @@ export class Replica {
         if (command.version <= contents.version) return ''
         // Refuse a version above the one in force, because some instances may not know it.
         if (command.version > versionInForce) return failure('invalid-command')
+        this.recorder.finish()
         this.#effects = upgrade(
           { rules: this.#rules, contents, declared: command, nowMs },
           this.#effects,
@@ -244,6 +260,7 @@ export class Replica {
   /** Runs `command` on the state, and returns its result or error. An error rolls back an atomic state. */
   #attempt<Result>(contents: Contents, owner: DraftOwner, command: (state: object) => Result): TryResult<Result> {
     if (this.#atomic === null) {
+      this.recorder.finish()
       try {
         return { result: command(contents.state) }
       } catch (error) {
@@ -251,7 +268,7 @@ export class Replica {
       }
     }
     const { draws } = contents
-    const attempt = this.#atomic.run(command, owner)
+    const attempt = this.#atomic.run(command, owner, this.recorder)
     if ('error' in attempt) contents.draws = draws
     contents.state = this.#atomic.state
     return attempt

@@ -1,12 +1,12 @@
 // One instance of a machine: its replica behind the hooks, and the calls of the application through the client.
 
-import { createHash } from 'node:crypto'
 import { type MachineReport, reportLimits } from '../../common/machine-report.ts'
 import { defaultTimeoutMs } from '../client/calls/caller.ts'
 import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
 import { reporterOf } from '../client/calls/reports.ts'
 import { type Client, createClient } from '../client/client.ts'
 import { ownError } from '../client/error.ts'
+import { beginDigestKey } from '../client/hooks/background-digest.ts'
 import { reportKey } from '../client/hooks/machine.ts'
 import { type CommandMeta, createHooks, type Hooks } from '../client/hooks.ts'
 import { ignoreRejections } from '../client/jobs/workflow/stray-rejections.ts'
@@ -23,8 +23,8 @@ import type { MachineParts } from './parts.ts'
 import { type Look, lookAt, Watches } from './reading.ts'
 import { Replica } from './replica.ts'
 import type { Rules } from './rules.ts'
-import { errorsIn, writeForDigest } from './snapshots/format.ts'
-import { inSlices, SnapshotStreams } from './snapshots/portions.ts'
+import { Exports } from './snapshots/exports.ts'
+import { errorsIn } from './snapshots/format.ts'
 import type { CommandOptions, ReadOptions, StartOptions } from './types.ts'
 import { Upgrader } from './upgrader.ts'
 import { refuseNonJson } from './values.ts'
@@ -71,7 +71,6 @@ export class Running {
   private constructor(rules: Rules, options: StartOptions) {
     const { port, host, secret, maxBodyBytes, onError, ...forClient } = options
     const report = reporterOf(onError)
-    const snapshots = new SnapshotStreams()
     this.#failures = new FailureLog(report)
     this.#replica = new Replica(rules, {
       ran: (command, timer, thrown) => {
@@ -100,18 +99,17 @@ export class Running {
     this.#sweeper = new OutboxSweeper(this.#parts)
     this.#beginning = new FirstCommand(this.#parts)
     this.#upgrader = new Upgrader(this.#parts, this.#beginning)
+    const exported = new Exports(this.#replica)
     this.#hooks = createHooks({
       version: rules.version,
       deterministic: true,
       [reportKey]: () => this.#describe(),
       json: { parse: JSON.parse, stringify: String },
       apply: (command, meta) => this.#apply(command, meta),
-      snapshot: () => snapshots.open(this.#replica.write(this.#failures.save())),
-      digest: async () => {
-        const hash = createHash('sha256')
-        for await (const bytes of inSlices(writeForDigest(this.#replica.contents))) hash.update(bytes)
-        return hash.digest('hex')
-      },
+      snapshot: () => exported.snapshot(this.#failures.save()),
+      [beginDigestKey]: (timeoutMs) => exported.beginDigest(timeoutMs),
+      // A node before release 0.10 holds back commands until it has the digest, so there is no time to lose.
+      digest: async () => (await exported.beginDigest(0))(),
       restore: async (snapshot, position) => {
         const bytes = await snapshot.bytes()
         this.#replica.restore(bytes)

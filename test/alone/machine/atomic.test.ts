@@ -3,10 +3,11 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { inspect, isDeepStrictEqual } from 'node:util'
-import { orderedHashOf } from '../../../src/js/machine/hash/ordered-hash.ts'
+import { writeOrderedHash } from '../../../src/js/machine/hash/ordered-hash.ts'
 import { StateHash } from '../../../src/js/machine/hash/state-hash.ts'
 import { atomicMark } from '../../../src/js/machine/log-commands.ts'
 import { copy, defineMachine } from '../../../src/js/machine/machine.ts'
+import { Tape } from '../../../src/js/machine/snapshots/tape.ts'
 import { Log } from './log.ts'
 
 const state = () => ({
@@ -114,6 +115,7 @@ it('the key __proto__ from a user is data, and the mark of the mode is not a com
 })
 
 describe('the hash in a result', () => {
+  const orderedHashOf = (value) => Number([...writeOrderedHash(new Tape(value, 'hash'))].join(''))
   const hashAfter = (run) => logWith((own) => void run(own)).call('run').hash
 
   it('differs for a hidden fee, and for another order of an array', () => {

@@ -5,12 +5,14 @@ import { performance } from 'node:perf_hooks'
 import { it } from 'node:test'
 import { inSlices } from '../../../src/js/machine/snapshots/portions.ts'
 
-for (const [turnMs, portions] of [
-  [0, 10],
-  [15, 45],
-  [5000, 250],
+for (const [pace, turnMs, portions] of [
+  ['patient', 0, 2],
+  ['patient', 16, 4],
+  ['urgent', 0, 2],
+  ['urgent', 15, 45],
+  ['urgent', 5000, 250],
 ] as const) {
-  it(`a snapshot writes ${portions} portions after each turn of ${turnMs} ms`, async (t) => {
+  it(`${pace} work writes ${portions} portions after each turn of ${turnMs} ms`, async (t) => {
     let nowMs = 0
     let taken = 0
     t.mock.method(performance, 'now', () => nowMs)
@@ -29,8 +31,8 @@ for (const [turnMs, portions] of [
       }
     }
     let sizeBytes = 0
-    for await (const bytes of inSlices(work())) sizeBytes += bytes.length
-    assert.deepEqual(takenAtTurns.slice(0, 3), [10, 10 + portions, 10 + 2 * portions])
+    for await (const bytes of inSlices(work(), () => pace === 'urgent')) sizeBytes += bytes.length
+    assert.deepEqual(takenAtTurns.slice(0, 3), [2, 2 + portions, 2 + 2 * portions])
     assert.equal(sizeBytes, 2400)
   })
 }

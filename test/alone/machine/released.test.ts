@@ -6,7 +6,6 @@ import { it } from 'node:test'
 import { beginOf } from '../../../src/js/machine/log-commands.ts'
 import { defineMachine } from '../../../src/js/machine/machine.ts'
 import { rulesOf } from '../../../src/js/machine/rules.ts'
-import { writeForDigest } from '../../../src/js/machine/snapshots/format.ts'
 import { Log } from './log.ts'
 import { program } from './released/atomic-program.ts'
 import { first, second } from './released/program.ts'
@@ -31,8 +30,7 @@ for (const [name, definition] of Object.entries(programs))
       const begun = [[replica.write(), start.snapshot]]
       for (const { command, nowMs, version, result, snapshot } of entries.slice(entries.indexOf(start) + 1)) {
         assert.equal(replica.apply(structuredClone(command), nowMs, version), result)
-        if (snapshot !== undefined)
-          begun.push([replica.write(), snapshot], [writeForDigest(replica.contents), snapshot])
+        if (snapshot !== undefined) begun.push([replica.write(), snapshot], [replica.writeForDigest(), snapshot])
       }
       // The texts are taken only now, after the later commands.
       for (const [portions, expected] of begun) assert.equal([...portions].join(''), expected)
@@ -51,7 +49,7 @@ it('an atomic machine replays random commands of release 0.7 with the same resul
       assert.equal(replica.apply(command, 0, 1), result, JSON.stringify(command))
       if (snapshot === undefined) continue
       assert.equal([...replica.write()].join(''), snapshot)
-      assert.equal([...writeForDigest(replica.contents)].join(''), digest)
+      assert.equal([...replica.writeForDigest()].join(''), digest)
     }
   }
 })

@@ -4,6 +4,7 @@
 import { inspect } from 'node:util'
 import type { MachineReport } from '../../../common/machine-report.ts'
 import { isVersion, versionRange } from '../version.ts'
+import { type BeginDigest, beginDigestKey } from './background-digest.ts'
 import { Refusal } from './reply.ts'
 
 /** Only `defineMachine` has this key. */
@@ -11,6 +12,7 @@ export const reportKey = Symbol('report')
 
 export interface CapabilityOptions {
   readonly [reportKey]?: () => MachineReport
+  readonly [beginDigestKey]?: BeginDigest
   /**
    * The newest version of the rules that this code knows. Default: 1. Raise it whenever `apply` changes what a command
    * does, and keep the old rule: `if (meta.version >= 2) … else …`. The cluster switches to a version once every

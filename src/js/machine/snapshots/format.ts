@@ -16,11 +16,12 @@
 
 import { type MachineUsage, machineLimits } from '../../../common/machine-limits.ts'
 import { type Contents, newContents } from '../contents.ts'
-import { orderedHashOf } from '../hash/ordered-hash.ts'
+import { writeOrderedHash } from '../hash/ordered-hash.ts'
 import { type Mark, Outbox } from '../outbox.ts'
 import { readStateInPieces } from './piece-reader.ts'
+import type { Recorder } from './recorder.ts'
 import { portionLength, writeTape } from './state-writer.ts'
-import { Tape } from './tape.ts'
+import type { Tape } from './tape.ts'
 
 type Row =
   | ['timer', string, number, string, string, string?]
@@ -46,10 +47,10 @@ export type StateSize = Pick<MachineUsage, 'stateBytes' | 'entries'>
  */
 export function writeContents(
   contents: Contents | null,
-  errors: readonly SavedError[] = [],
-  onSize?: (size: StateSize) => void,
+  recorder: Recorder,
+  { errors, onSize }: { readonly errors?: readonly SavedError[]; readonly onSize?: (size: StateSize) => void } = {},
 ): Generator<string> {
-  return portionsOf(contents && noteAll(contents, measured(new Tape(contents.state), onSize)), errors)
+  return portionsOf(contents && noteAll(contents, measured(recorder.begin(contents.state, 'text'), onSize)), errors)
 }
 
 function* measured(tape: Tape, onSize?: (size: StateSize) => void): Generator<string> {
@@ -73,10 +74,10 @@ export function errorsIn(snapshot: Buffer): readonly SavedError[] {
 }
 
 /** The text that the digest hashes. An atomic state is known to be fit, so a walk takes the place of its text. */
-export function writeForDigest(contents: Contents | null): Generator<string> {
+export function writeForDigest(contents: Contents | null, recorder: Recorder): Generator<string> {
   return contents?.isAtomic
-    ? portionsOf(noteAll(contents, [String(orderedHashOf(contents.state))]))
-    : writeContents(contents)
+    ? portionsOf(noteAll(contents, writeOrderedHash(recorder.begin(contents.state, 'hash'))))
+    : writeContents(contents, recorder)
 }
 
 /** A timer or a job never changes, so lists of them are enough. */

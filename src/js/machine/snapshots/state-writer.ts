@@ -15,7 +15,7 @@ export const portionLength = 32 * 1024
  * it already fails.
  */
 export function writeState(state: object, cannot: string, seen = new Set<object>()): Generator<string> {
-  return writeTape(new Tape(state), cannot, seen)
+  return writeTape(new Tape(state, 'text').finish(), cannot, seen)
 }
 
 export function* writeTape(tape: Tape, cannot: string, seen = new Set<object>()): Generator<string> {
