@@ -24,6 +24,8 @@ export interface HookClientOptions {
   /** A URL whose path and query must not be quoted from an answer. */
   readonly secretUrl?: URL | undefined
   readonly headers?: AppHeaders | undefined
+  /** Headers of the protocol. Unlike `headers`, they are not censored in errors. */
+  readonly ownHeaders?: Readonly<Record<string, string>>
 }
 
 export interface HookRequest {
@@ -36,6 +38,8 @@ export interface HookRequest {
   /** JSON text. With null, the request has no body, and the signature covers an empty one. */
   readonly body: Buffer | null
   readonly traceparent?: string | null
+  /** Called when the answer begins. */
+  readonly onHeaders?: (headers: ResponseHeaders) => void
 }
 
 // A Node server closes an idle connection after 5 s. Closing it earlier avoids a request on a connection that the
@@ -62,7 +66,7 @@ export class HookClient {
     const { origin, clock, timeoutMs, maxResponseBytes, signer, needsNoBody = false, shownAs, headers } = options
     this.#maxBytes = maxResponseBytes
     this.#censor = censorFor(headers, options.secretUrl)
-    this.#withoutBody = { ...baseHeaders(headers), accept: 'application/json' }
+    this.#withoutBody = { ...baseHeaders(headers), ...options.ownHeaders, accept: 'application/json' }
     this.#withBody = { ...this.#withoutBody, 'content-type': 'application/json' }
     this.#shownAs = shownAs
     this.#needsNoBody = needsNoBody
@@ -91,7 +95,7 @@ export class HookClient {
   /** Rejects with a sentence when there is no complete answer in time. */
   async request(request: HookRequest): Promise<HookAnswer> {
     const { method, path, body } = request
-    const reader = new AnswerReader()
+    const reader = new AnswerReader(request.onHeaders)
     this.#reader = reader
     // undici's own time-outs begin again with every part of an answer. This one bounds the whole answer.
     const cancel = this.#clock.after(this.#timeoutMs, () =>
@@ -142,6 +146,11 @@ class AnswerReader implements Dispatcher.DispatchHandler {
   #status = 0
   #headers: ResponseHeaders = {}
   readonly #parts: Buffer[] = []
+  readonly #onHeaders: HookRequest['onHeaders']
+
+  constructor(onHeaders: HookRequest['onHeaders']) {
+    this.#onHeaders = onHeaders
+  }
 
   get isSent(): boolean {
     return this.#controller !== null
@@ -166,6 +175,7 @@ class AnswerReader implements Dispatcher.DispatchHandler {
   onResponseStart(_controller: unknown, status: number, headers: ResponseHeaders): void {
     this.#status = status
     this.#headers = headers
+    this.#onHeaders?.(headers)
   }
 
   onResponseData(_controller: unknown, part: Buffer): void {

@@ -1,5 +1,5 @@
 // The application's hooks over HTTP. Batches and position requests share one connection that is kept alive. Each
-// transfer of the application's state has its own connection.
+// transfer of the application's state has its own connection, and so has the digest of a `defineMachine`.
 
 import type { Clock } from '../../node/ports.ts'
 import type { Entry } from '../../raft/entry.ts'
@@ -16,6 +16,7 @@ import { descriptionIn, judgeApplyAnswer, judgeDigestAnswer, judgePositionAnswer
 import { ApplyBodyEncoder } from './apply-request.ts'
 import { BatchPoster } from './batch-poster.ts'
 import { HookClient } from './hook-client.ts'
+import type { ResponseHeaders } from './response.ts'
 import { StateTransfers } from './state-transfer.ts'
 import type { WebhookSigner } from './webhook-signature.ts'
 
@@ -35,6 +36,7 @@ export interface WebhookOptions {
 
 export class Webhook implements ApplicationHooks {
   readonly #client: HookClient
+  readonly #digestClient: HookClient
   readonly #transfers: StateTransfers
   readonly #encoder: ApplyBodyEncoder
   readonly #poster: BatchPoster
@@ -65,7 +67,9 @@ export class Webhook implements ApplicationHooks {
       headers,
     })
     this.#encoder = new ApplyBodyEncoder(cluster, node)
-    this.#client = new HookClient({ origin, clock, timeoutMs, maxResponseBytes, signer, headers })
+    const shared = { origin, clock, timeoutMs, maxResponseBytes, signer }
+    this.#client = new HookClient({ ...shared, headers })
+    this.#digestClient = new HookClient({ ...shared, headers, ownHeaders: { 'raft-timeout-ms': String(timeoutMs) } })
     const path = `${this.#basePath}/apply`
     this.#poster = new BatchPoster({ client: this.#client, path, clock, timeoutMs, maxResponseBytes })
   }
@@ -89,9 +93,18 @@ export class Webhook implements ApplicationHooks {
 
   async digest(): ReturnType<ApplicationHooks['digest']> {
     const path = `${this.#basePath}/digest`
-    return judgeDigestAnswer(
-      await this.#client.request({ method: 'GET', path, name: 'digest', isMomentary: true, body: null }),
-    )
+    const request = { method: 'GET', path, name: 'digest', isMomentary: true, body: null } as const
+    // Only `defineMachine` has a report. Another application may serve only one connection at a time.
+    if (this.description.report === undefined) return judgeDigestAnswer(await this.#client.request(request))
+    return await new Promise((resolve, reject) => {
+      const onHeaders = ({ 'raft-position': position }: ResponseHeaders) => {
+        if (position !== undefined) resolve({ position: Number(position), digest })
+      }
+      const answer = this.#digestClient.request({ ...request, onHeaders }).then(judgeDigestAnswer)
+      const digest: Promise<string> = answer.then((whole) => whole.digest)
+      // A library before release 0.10 sends no such header.
+      digest.then(() => resolve(answer), reject)
+    })
   }
 
   async apply(after: number, commands: readonly Entry[], versionAt?: (index: number) => number): Promise<ApplyAnswer> {
@@ -108,6 +121,6 @@ export class Webhook implements ApplicationHooks {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#client.close(), this.#transfers.close()])
+    await Promise.all([this.#client.close(), this.#digestClient.close(), this.#transfers.close()])
   }
 }

@@ -1,5 +1,6 @@
 // The entry at which all instances are asked for the digest of their state. A batch ends there, as for a snapshot. A
 // digest that fails is reported, and delivery continues. A replay is also asked at the entry of its last digest.
+// A `defineMachine` computes its digest in the background, and gets further commands meanwhile.
 
 import { crc32 } from '../../../common/checksums.ts'
 import { messageOf } from '../../base/errors.ts'
@@ -10,28 +11,36 @@ import type { ApplicationHooks } from '../hooks.ts'
 /** The application may have been restarted just before the request. */
 const maxAttempts = 2
 
+type Marker = Omit<TakenDigest, 'digest'>
+
 export class DigestMarker {
   /** The newest answer. */
   digest: InstanceDigest | null = null
+  /** The digest that the application computes in the background. `ended` resolves when its outcome is recorded. */
+  pending: { readonly index: number; readonly ended: Promise<void> } | null = null
+  /** The newest entry that gets no further attempt. */
+  #answeredIndex = 0
   #failed = { index: 0, attempts: 0 }
   readonly #rules: InstanceRules
+  readonly #doubt: () => void
 
-  constructor(rules: InstanceRules) {
+  /** `doubt` is called after a failure, because the application's position must then be checked. */
+  constructor(rules: InstanceRules, doubt: () => void) {
     this.#rules = rules
+    this.#doubt = doubt
   }
 
   /** The index at which delivery must pause. Infinity when each wanted digest is answered, or has been passed. */
   indexFor(machine: Capabilities | null, appliedIndex: number): number {
     if (!machine?.digest) return Number.POSITIVE_INFINITY
     const { digestIndex, replayedDigest } = this.#rules
-    if (replayedDigest?.version === machine.version && replayedDigest.index >= appliedIndex) return replayedDigest.index
-    return digestIndex > (this.digest?.index ?? 0) && digestIndex >= appliedIndex
-      ? digestIndex
-      : Number.POSITIVE_INFINITY
+    const isAhead = (index: number) => index >= appliedIndex && index !== this.pending?.index
+    if (replayedDigest?.version === machine.version && isAhead(replayedDigest.index)) return replayedDigest.index
+    return digestIndex > this.#answeredIndex && isAhead(digestIndex) ? digestIndex : Number.POSITIVE_INFINITY
   }
 
-  /** Call it when the application has reached the marker. False when its position must be checked. */
-  async ask(hooks: ApplicationHooks, marker: { index: number; position: number; version: number }): Promise<boolean> {
+  /** Call it when the application has reached the marker, and no digest is pending. */
+  async ask(hooks: ApplicationHooks, marker: Marker): Promise<void> {
     const { index, position, version } = marker
     let problem: string
     try {
@@ -40,8 +49,9 @@ export class DigestMarker {
       await hooks.position()
       const versionAfter = hooks.description.machine?.version ?? 1
       if (answer.position === position && versionAfter === version) {
-        this.#answered({ ...marker, digest: crc32(answer.digest) }, null)
-        return true
+        if (typeof answer.digest === 'string') this.#answered({ ...marker, digest: crc32(answer.digest) }, null)
+        else this.pending = { index, ended: this.#awaitDigest(marker, answer.digest) }
+        return
       }
       problem =
         versionAfter === version
@@ -50,9 +60,27 @@ export class DigestMarker {
     } catch (error) {
       problem = messageOf(error)
     }
+    this.#fail(marker, problem)
+  }
+
+  async #awaitDigest(marker: Marker, digest: Promise<string>): Promise<void> {
+    const { index, version } = marker
+    await digest.then(
+      (text) => this.#answered({ ...marker, digest: crc32(text) }, null),
+      (error: unknown) => {
+        // Report it now: once delivery has passed the entry, only a replay brings a second attempt.
+        if (index > this.#answeredIndex) this.digest = { index, version, digest: null, problem: messageOf(error) }
+        this.#fail(marker, messageOf(error))
+      },
+    )
+    this.pending = null
+  }
+
+  #fail(marker: Marker, problem: string): void {
+    const { index } = marker
     this.#failed = { index, attempts: this.#failed.index === index ? this.#failed.attempts + 1 : 1 }
     if (this.#failed.attempts >= maxAttempts) this.#answered({ ...marker, digest: null }, problem)
-    return false
+    this.#doubt()
   }
 
   #answered(taken: TakenDigest, problem: string | null): void {
@@ -63,7 +91,8 @@ export class DigestMarker {
     const answer = hasChanged
       ? { digest: null, problem: problem ?? 'A replay has changed its digest' }
       : { digest, problem }
-    if (index > (this.digest?.index ?? 0)) this.digest = { index, version, ...answer }
+    if (index > this.#answeredIndex) this.digest = { index, version, ...answer }
+    this.#answeredIndex = Math.max(this.#answeredIndex, index)
     this.#failed = { index: 0, attempts: 0 }
     this.#rules.digested(taken)
   }
