@@ -10,7 +10,7 @@ import { inSlices } from './portions.ts'
 /** Commands wait while a snapshot writes this much, for some tens of milliseconds. */
 const firstBytes = 1024 * 1024
 /** A digest becomes urgent after this share of the node's timeout. */
-const patientShare = 0.1
+const patientShare = 0.2
 /** The node limits only each silence of a snapshot, but a backup or a follower may wait for its end. */
 const patientSnapshotMs = 15_000
 
