@@ -208,6 +208,52 @@ describe('a digest', () => {
     assert.deepEqual(delivery.instance.digest, { index: 4, version: 3, digest: crc32('state at 3'), problem: null })
   })
 
+  async function askInBackground() {
+    const open = []
+    const kit = await askAtFour({ digest: true }, (hooks) => {
+      const ask = hooks.digest.bind(hooks)
+      hooks.digest = async () => ({
+        ...(await ask()),
+        digest: new Promise((resolve, reject) => open.push({ resolve, reject })),
+      })
+    })
+    assert.deepEqual([kit.delivery.appliedIndex, kit.delivery.instance.digest], [5, null])
+    return { ...kit, open }
+  }
+
+  test('in the background is recorded before the next one is asked for', async () => {
+    const { log, clock, delivery, open } = await askInBackground()
+    log.rules.digestIndex = 5
+    await clock.advance(2000)
+    assert.equal(open.length, 1)
+    open[0].resolve('first')
+    await clock.advance(2000)
+    assert.deepEqual(delivery.instance.digest, { index: 4, version: 1, digest: crc32('first'), problem: null })
+    assert.equal(open.length, 2)
+  })
+
+  test('that breaks off in the background is reported, and asked for again on the replay', async () => {
+    const { hooks, clock, delivery, open } = await askInBackground()
+    hooks.moveTo(0)
+    open[0].reject(new Error('it crashed'))
+    await clock.advance(2000)
+    assert.equal(delivery.instance.digest?.problem, 'it crashed')
+    open[1].resolve('again')
+    await clock.settle()
+    assert.deepEqual(delivery.instance.digest, { index: 4, version: 1, digest: crc32('again'), problem: null })
+  })
+
+  test('in the background ends before a repair replaces the state', async () => {
+    const { hooks, log, clock, open } = await askInBackground()
+    log.snapshot = new FakeSnapshot(3, 3, 'right')
+    log.rules.repair = { index: 3, hasSnapshot: true }
+    await clock.advance(4000)
+    assert.deepEqual(hooks.restored, [])
+    open[0].resolve('wrong')
+    await clock.advance(4000)
+    assert.deepEqual(hooks.restored, ['right'])
+  })
+
   test('is not asked of an application that offers none', async () => {
     assert.deepEqual((await askAtFour({ deterministic: true })).hooks.calls, ['2: 3 5'])
   })

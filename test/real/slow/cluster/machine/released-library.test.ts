@@ -1,4 +1,4 @@
-// A service moves from the library of release 0.6 to `atomic: true`. The sidecars are those of this release.
+// A service moves from an earlier release of the library to this one. The sidecars are those of this release.
 
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -32,11 +32,14 @@ const wallets = {
 const atomic = defineMachine({ ...wallets, version: 2, atomic: true })
 
 /** A build of the whole release would take longer than the tests. */
-async function loadReleasedLibrary(): Promise<typeof defineMachine> {
+async function loadReleasedLibrary(
+  release: keyof typeof versionOfRelease,
+  path: string,
+): Promise<typeof defineMachine> {
   const directory = await mkdtemp(join(tmpdir(), 'raft-released-machine-'))
   try {
-    await extract(releaseOf(versionOfRelease['0.6.0']), directory, ['src', 'package.json'])
-    const [entry, outfile] = [join(directory, 'src/machine/machine.ts'), join(directory, 'machine.cjs')]
+    await extract(releaseOf(versionOfRelease[release]), directory, ['src', 'package.json'])
+    const [entry, outfile] = [join(directory, path), join(directory, 'machine.cjs')]
     await build({ entryPoints: [entry], outfile, bundle: true, platform: 'node', logLevel: 'error' })
     return createRequire(outfile)(outfile).defineMachine
   } finally {
@@ -76,13 +79,34 @@ function stops(stage: Stage, reason: RegExp) {
   ])
 }
 
+it('the library of release 0.9 has the same digests under load, and each reads the snapshots of the other', {
+  skip: releaseOf(versionOfRelease['0.9.0']) === '' && 'needs the history',
+}, async (t) => {
+  const defineReleased = await loadReleasedLibrary('0.9.0', 'src/js/machine/machine.ts')
+  const machines = [defineReleased, defineMachine].map((define) => define({ ...wallets, atomic: true }))
+  const stage = await Stage.start(2)
+  t.after(() => stage.close())
+  for (const [first, second] of [machines, machines.toReversed()]) {
+    await stage.deploy('n1', first)
+    const instance = await stage.deploy('n2', second)
+    await instance.transfer('bob', patiently)
+    const stopLoad = startLoad(instance, [])
+    try {
+      await stage.agrees()
+      for (const id of stage.ids) await stage.client(id).snapshot(patiently)
+    } finally {
+      await stopLoad()
+    }
+  }
+})
+
 describe('the library of release 0.6', {
   skip: releaseOf(versionOfRelease['0.6.0']) === '' && 'needs the history',
 }, () => {
   let defineReleased: typeof defineMachine
 
   before(async () => {
-    defineReleased = await loadReleasedLibrary()
+    defineReleased = await loadReleasedLibrary('0.6.0', 'src/machine/machine.ts')
   })
 
   it('is replaced by atomic instances one by one under load, and then stops at their snapshot', async (t) => {
