@@ -6,9 +6,9 @@ import { it } from 'node:test'
 import { inSlices } from '../../../src/js/machine/snapshots/portions.ts'
 
 for (const [pace, turnMs, portions] of [
-  ['patient', 0, 2],
+  ['patient', 0, 1],
   ['patient', 16, 4],
-  ['urgent', 0, 2],
+  ['urgent', 0, 1],
   ['urgent', 15, 45],
   ['urgent', 5000, 250],
 ] as const) {
@@ -32,7 +32,7 @@ for (const [pace, turnMs, portions] of [
     }
     let sizeBytes = 0
     for await (const bytes of inSlices(work(), () => pace === 'urgent')) sizeBytes += bytes.length
-    assert.deepEqual(takenAtTurns.slice(0, 3), [2, 2 + portions, 2 + 2 * portions])
+    assert.deepEqual(takenAtTurns.slice(0, 3), [1, 1 + portions, 1 + 2 * portions])
     assert.equal(sizeBytes, 2400)
   })
 }

@@ -30,9 +30,12 @@ export class Exports {
     let urgentAtMs = 0
     const slices = inSlices(this.#replica.write(errors), () => nowMs() >= urgentAtMs)
     await this.#prepareForCommands()
+    // Atomic commands refuse flaws themselves, so a look at the start of a large state is not worth their wait.
+    const isLargeAndFit = this.#replica.contents?.isAtomic && this.#replica.usage.stateBytes > firstBytes
+    const heldBytes = isLargeAndFit ? 1 : firstBytes
     const first: Buffer[] = []
     try {
-      for (let sizeBytes = 0; sizeBytes < firstBytes || this.#hasBrokenOff; ) {
+      for (let sizeBytes = 0; sizeBytes < heldBytes || this.#hasBrokenOff; ) {
         const { done, value } = await slices.next()
         if (done) break
         first.push(value)

@@ -9,7 +9,7 @@ import { nextTurn, nowMs } from '../../client/clock.ts'
  */
 const sliceFactors = { patient: 0.25, urgent: 3 }
 /** A request needs several turns, and Node accepts only one connection in each. */
-const shortestSliceMs = 2
+const shortestSliceMs = 1
 /** One long pause of the application must not cause a second one. */
 const longestSliceMs = 250
 
