@@ -1,7 +1,7 @@
 // Shares the event loop between a snapshot or a digest and the application's own requests. The node waits only for
 // APP_TIMEOUT_MS, so the work must also finish in a busy process.
 
-import { nextTurn, nowMs } from '../../client/clock.ts'
+import { after, nextTurn, nowMs } from '../../client/clock.ts'
 
 /**
  * A slice of work lasts this many times as long as the application's turn before it. Requests pile up during a slice
@@ -12,6 +12,9 @@ const sliceFactors = { patient: 0.25, urgent: 3 }
 const shortestSliceMs = 1
 /** One long pause of the application must not cause a second one. */
 const longestSliceMs = 250
+/** After a turn that has served requests, patient work rests. The node may need the same core to answer them. */
+const restMs = 2
+const idleTurnMs = 0.5
 
 /** The time of all slices in this process. Two snapshots must not take each other for a busy application. */
 let workedMs = 0
@@ -29,10 +32,11 @@ export async function* inSlices(portions: Iterable<string>, isUrgent: () => bool
     parts = []
     const otherMsBefore = nowMs() - workedMs
     await nextTurn()
-    startMs = nowMs()
-    const turnMs = startMs - workedMs - otherMsBefore
+    const turnMs = nowMs() - workedMs - otherMsBefore
     const factor = isUrgent() ? sliceFactors.urgent : sliceFactors.patient
     sliceMs = Math.min(Math.max(factor * turnMs, shortestSliceMs), longestSliceMs)
+    if (turnMs > idleTurnMs && sliceMs === shortestSliceMs) await new Promise<void>((end) => after(restMs, end))
+    startMs = nowMs()
   }
   yield Buffer.concat(parts)
 }
