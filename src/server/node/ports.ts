@@ -152,8 +152,8 @@ export interface StoredSnapshot {
    */
   read(into: Uint8Array, position: number): Promise<number>
   /**
-   * Contents of the store. Each chunk is verified before it is returned. Throws FatalError (dataError) when the file is
-   * damaged.
+   * Contents of the store. Each chunk is verified before it is returned, and overwrites the one before. Throws
+   * FatalError (dataError) when the file is damaged.
    */
   store(): AsyncIterable<Uint8Array>
   /** The application's state. Each chunk is verified before it is returned. Empty when the snapshot holds no state. */

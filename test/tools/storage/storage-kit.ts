@@ -217,7 +217,7 @@ export async function readStore(storage: DurableStorage): Promise<string | null>
 
 async function textOf(parts: AsyncIterable<Uint8Array>): Promise<string> {
   const list: Uint8Array[] = []
-  for await (const part of parts) list.push(part)
+  for await (const part of parts) list.push(Buffer.from(part))
   return Buffer.concat(list).toString()
 }
 

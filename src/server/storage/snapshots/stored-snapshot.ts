@@ -91,7 +91,7 @@ export class OpenSnapshot implements StoredSnapshot {
     }
   }
 
-  /** Yields the bytes of the store's part of the snapshot. */
+  /** Yields the bytes of the store's part of the snapshot. Each chunk overwrites the one before. */
   store(): AsyncGenerator<Uint8Array> {
     return this.#contents('store', this.#verified.storeOffset, this.#verified.applicationOffset)
   }
@@ -112,10 +112,13 @@ export class OpenSnapshot implements StoredSnapshot {
 
   /** Yields the verified content of the snapshot's chunks from file offset `from` to `to`, or to the snapshot's end. */
   async *#contents(wanted: 'store' | 'application', from: number, to: number): AsyncGenerator<Uint8Array> {
+    // The application's chunks go to a socket, which may still need one while the next is read.
+    const reused =
+      wanted === 'store' ? Buffer.allocUnsafeSlow(Math.min(to - from, chunkHeadBytes + maxChunkBytes)) : null
     for (let offset = from; offset < to; ) {
       const head = await this.#readAll(offset, chunkHeadBytes)
       const { contentBytes, section } = this.#check(offset, () => chunkAt(head, offset))
-      const chunk = await this.#readAll(offset, chunkHeadBytes + contentBytes)
+      const chunk = await this.#readAll(offset, chunkHeadBytes + contentBytes, reused)
       const content = this.#check(offset, () => chunkContent(chunk, offset))
       if (section === 'end' && wanted === 'application') return
       if (section !== wanted) throw damaged(this.#path, offset, `The chunk of the ${wanted} that was here has changed.`)
@@ -136,8 +139,8 @@ export class OpenSnapshot implements StoredSnapshot {
     return this.#closing
   }
 
-  async #readAll(offset: number, bytes: number): Promise<Buffer> {
-    const buffer = Buffer.allocUnsafeSlow(bytes)
+  async #readAll(offset: number, bytes: number, reused: Buffer | null = null): Promise<Buffer> {
+    const buffer = reused !== null && reused.length >= bytes ? reused.subarray(0, bytes) : Buffer.allocUnsafeSlow(bytes)
     const count = await this.read(buffer, offset)
     if (count < bytes)
       throw damaged(this.#path, offset, 'The file is truncated: the part that begins here is incomplete.')
