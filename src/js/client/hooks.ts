@@ -243,7 +243,8 @@ export function createHooks(options: HooksOptions): Hooks {
           return inTurn(stateQueue, response, async () => {
             const position = await delivery.position()
             const timeoutMs = Number(request.headers['raft-timeout-ms'])
-            const compute = timeoutMs > 0 ? await options[beginDigestKey]?.(timeoutMs) : undefined
+            const place = Number(request.headers['raft-place'])
+            const compute = timeoutMs > 0 ? await options[beginDigestKey]?.({ timeoutMs, place }) : undefined
             if (compute === undefined) return jsonReply(200, { position, digest: checkDigest(await digest()) })
             void sendDigestLater(response, { position, compute }, onError)
             return null

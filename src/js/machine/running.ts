@@ -107,9 +107,9 @@ export class Running {
       json: { parse: JSON.parse, stringify: String },
       apply: (command, meta) => this.#apply(command, meta),
       snapshot: () => exported.snapshot(this.#failures.save()),
-      [beginDigestKey]: (timeoutMs) => exported.beginDigest(timeoutMs),
+      [beginDigestKey]: (timing) => exported.beginDigest(timing),
       // A node before release 0.10 holds back commands until it has the digest, so there is no time to lose.
-      digest: async () => (await exported.beginDigest(0))(),
+      digest: async () => (await exported.beginDigest({ timeoutMs: 0 }))(),
       restore: async (snapshot, position) => {
         const bytes = await snapshot.bytes()
         this.#replica.restore(bytes)

@@ -1,5 +1,5 @@
-// Writes, sends and deletes large files in small steps: snapshots, backups, and the log files of backups. Every write to
-// the cluster waits for a sync of the log, and for the event loop. Work on a whole file at once would delay both.
+// Writes, sends and deletes large files in small steps: snapshots, backups, and the log files of backups. Every write
+// to the cluster waits for a sync of the log, and for the event loop. Work on a whole file at once would delay both.
 
 const writeBytes = 256 * 1024
 const unsyncedBytes = 1024 * 1024

@@ -447,6 +447,8 @@ export interface InstanceRules {
   readonly stoppedAt: number | null
   /** The entry at which the instances are asked for their digests, or 0. */
   readonly digestIndex: number
+  /** This node's place among the members, from 0 to less than 1. Instances begin large digests in that order. */
+  readonly place: number
   /**
    * A saved hash of the application's state. When a replay with the same application version reaches its index, the
    * hash is computed again and compared.

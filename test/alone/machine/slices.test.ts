@@ -140,17 +140,32 @@ it('a command that is not atomic never has to finish the pass in one turn', asyn
   const log = table(false)
   const exported = new Exports(log.replica)
   const { mock } = t.mock.method(Tape.prototype, 'finish')
-  for (const begin of [() => exported.snapshot([]), () => exported.beginDigest(30_000)]) {
+  for (const begin of [() => exported.snapshot([]), () => exported.beginDigest({ timeoutMs: 30_000 })]) {
     await begin()
     log.call('count')
   }
   assert.equal(mock.callCount(), 0)
 })
 
+it('only the first member reads a large state at once, and a later one gets the same digest', async (t) => {
+  const log = table()
+  assert.ok(log.snapshot.length > 2_000_000)
+  const begin = (place: number) => new Exports(log.replica).beginDigest({ timeoutMs: 30_000, place })
+  const [first, later] = [await begin(0), await begin(0.5)]
+  const { mock } = t.mock.method(Tape.prototype, 'step')
+  t.mock.method(performance, 'now', () => 0)
+  const digests = [later()]
+  assert.equal(mock.callCount(), 0)
+  digests.push(first())
+  assert.ok(mock.callCount() > 0)
+  log.call('count')
+  assert.equal(await digests[0], await digests[1])
+})
+
 it('a digest that needs half of the timeout ends within it in an application that is always busy', async (t) => {
   const log = table()
   const exported = new Exports(log.replica)
-  const expected = await (await exported.beginDigest(0))()
+  const expected = await (await exported.beginDigest({ timeoutMs: 0 }))()
   const timeoutMs = 2 * [...log.replica.writeForDigest()].length * 10
   // The clock is simulated. Each portion takes 10 ms, and each turn of the application 40 ms.
   let nowMs = 0
@@ -168,7 +183,7 @@ it('a digest that needs half of the timeout ends within it in an application tha
     next = setImmediate(turn)
   })
   t.after(() => clearImmediate(next))
-  assert.equal(await (await exported.beginDigest(timeoutMs))(), expected)
+  assert.equal(await (await exported.beginDigest({ timeoutMs }))(), expected)
   assert.ok(log.state.rows.at(-1).count > 5)
   assert.ok(nowMs < timeoutMs, `${nowMs} of ${timeoutMs}`)
 })

@@ -12,9 +12,7 @@ export const largeFileBugs: readonly PlantedBug[] = [
     'offset, bytes }, release)',
     'offset, bytes })\n    release()',
   ),
-  {
-    ...bug('large file: shortened while it is sent', file, ' && !(await file.isInUse())', ''),
-  },
+  bug('large file: shortened while it is sent', file, ' && !(await file.isInUse())', ''),
   {
     ...bugs('large file: shortened before its removal is durable', [
       [file, 'await removal.syncDirectory()', ''],

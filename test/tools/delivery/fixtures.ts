@@ -94,6 +94,7 @@ export class FakeRules implements InstanceRules {
   isSetAside = false
   stoppedAt: number | null = null
   digestIndex = 0
+  place = 0
   readonly replayedDigest = null
   readonly digested = () => {}
   repair: InstanceRules['repair'] = null

@@ -6,8 +6,14 @@ import type { ServerResponse } from 'node:http'
 /** Only `defineMachine` has this key. */
 export const beginDigestKey = Symbol('begin digest')
 
+export interface DigestTiming {
+  readonly timeoutMs: number
+  /** The node's place among the members, from 0 to less than 1. */
+  readonly place?: number
+}
+
 /** Commands wait until it resolves. The function that it resolves with computes the digest. */
-export type BeginDigest = (timeoutMs: number) => Promise<() => Promise<string>>
+export type BeginDigest = (timing: DigestTiming) => Promise<() => Promise<string>>
 
 export async function sendDigestLater(
   response: ServerResponse,

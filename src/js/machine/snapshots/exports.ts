@@ -2,7 +2,8 @@
 // work runs between them.
 
 import { createHash } from 'node:crypto'
-import { nowMs } from '../../client/clock.ts'
+import { after, nowMs } from '../../client/clock.ts'
+import type { DigestTiming } from '../../client/hooks/background-digest.ts'
 import type { Replica } from '../replica.ts'
 import type { SavedError } from './format.ts'
 import { inSlices } from './portions.ts'
@@ -11,6 +12,11 @@ import { inSlices } from './portions.ts'
 const firstBytes = 1024 * 1024
 /** A digest becomes urgent after this share of the node's timeout. */
 const patientShare = 0.2
+/**
+ * Reading one huge object takes a long turn, so the instances begin their digests one after the other. Their starts are
+ * spread over a second for 50 MB, and over a tenth of the timeout at most.
+ */
+const spread = { bytesPerMs: 50_000, share: 0.1 }
 /** The node limits only each silence of a snapshot, but a backup or a follower may wait for its end. */
 const patientSnapshotMs = 15_000
 
@@ -51,11 +57,13 @@ export class Exports {
   }
 
   /** Resolves with the function that computes the digest of this moment. The caller must call it. */
-  async beginDigest(timeoutMs: number): Promise<() => Promise<string>> {
+  async beginDigest({ timeoutMs, place = 0 }: DigestTiming): Promise<() => Promise<string>> {
     const urgentAtMs = nowMs() + patientShare * timeoutMs
     const slices = inSlices(this.#replica.writeForDigest(), () => nowMs() >= urgentAtMs)
     await this.#prepareForCommands()
+    const delayMs = place * Math.min(this.#replica.usage.stateBytes / spread.bytesPerMs, spread.share * timeoutMs)
     return async () => {
+      if (delayMs >= 1) await new Promise<void>((resolve) => after(delayMs, resolve))
       const hash = createHash('sha256')
       try {
         for await (const bytes of slices) hash.update(bytes)

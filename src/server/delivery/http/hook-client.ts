@@ -24,8 +24,6 @@ export interface HookClientOptions {
   /** A URL whose path and query must not be quoted from an answer. */
   readonly secretUrl?: URL | undefined
   readonly headers?: AppHeaders | undefined
-  /** Headers of the protocol. Unlike `headers`, they are not censored in errors. */
-  readonly ownHeaders?: Readonly<Record<string, string>>
 }
 
 export interface HookRequest {
@@ -38,6 +36,7 @@ export interface HookRequest {
   /** JSON text. With null, the request has no body, and the signature covers an empty one. */
   readonly body: Buffer | null
   readonly traceparent?: string | null
+  readonly headers?: Readonly<Record<string, string>>
   /** Called when the answer begins. */
   readonly onHeaders?: (headers: ResponseHeaders) => void
 }
@@ -66,7 +65,7 @@ export class HookClient {
     const { origin, clock, timeoutMs, maxResponseBytes, signer, needsNoBody = false, shownAs, headers } = options
     this.#maxBytes = maxResponseBytes
     this.#censor = censorFor(headers, options.secretUrl)
-    this.#withoutBody = { ...baseHeaders(headers), ...options.ownHeaders, accept: 'application/json' }
+    this.#withoutBody = { ...baseHeaders(headers), accept: 'application/json' }
     this.#withBody = { ...this.#withoutBody, 'content-type': 'application/json' }
     this.#shownAs = shownAs
     this.#needsNoBody = needsNoBody
@@ -123,8 +122,9 @@ export class HookClient {
     await this.#client.destroy(new Error('this node is closing'))
   }
 
-  #headers({ name, isMomentary, body, traceparent = null }: HookRequest): Record<string, string> {
-    const plain = body === null ? this.#withoutBody : this.#withBody
+  #headers({ name, isMomentary, body, headers, traceparent = null }: HookRequest): Record<string, string> {
+    const usual = body === null ? this.#withoutBody : this.#withBody
+    const plain = headers === undefined ? usual : { ...usual, ...headers }
     const traced = traceparent === null ? plain : { ...plain, traceparent }
     if (this.#signer === null) return traced
     const fullName = isMomentary === true ? `${name}-${this.#signer.moment()}` : name

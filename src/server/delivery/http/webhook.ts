@@ -37,6 +37,7 @@ export interface WebhookOptions {
 export class Webhook implements ApplicationHooks {
   readonly #client: HookClient
   readonly #digestClient: HookClient
+  readonly #timeoutMs: number
   readonly #transfers: StateTransfers
   readonly #encoder: ApplyBodyEncoder
   readonly #poster: BatchPoster
@@ -67,9 +68,10 @@ export class Webhook implements ApplicationHooks {
       headers,
     })
     this.#encoder = new ApplyBodyEncoder(cluster, node)
-    const shared = { origin, clock, timeoutMs, maxResponseBytes, signer }
-    this.#client = new HookClient({ ...shared, headers })
-    this.#digestClient = new HookClient({ ...shared, headers, ownHeaders: { 'raft-timeout-ms': String(timeoutMs) } })
+    const shared = { origin, clock, timeoutMs, maxResponseBytes, signer, headers }
+    this.#client = new HookClient(shared)
+    this.#digestClient = new HookClient(shared)
+    this.#timeoutMs = timeoutMs
     const path = `${this.#basePath}/apply`
     this.#poster = new BatchPoster({ client: this.#client, path, clock, timeoutMs, maxResponseBytes })
   }
@@ -91,7 +93,7 @@ export class Webhook implements ApplicationHooks {
     return this.#client.isConnecting
   }
 
-  async digest(): ReturnType<ApplicationHooks['digest']> {
+  async digest(place: number): ReturnType<ApplicationHooks['digest']> {
     const path = `${this.#basePath}/digest`
     const request = { method: 'GET', path, name: 'digest', isMomentary: true, body: null } as const
     // Only `defineMachine` has a report. Another application may serve only one connection at a time.
@@ -100,7 +102,8 @@ export class Webhook implements ApplicationHooks {
       const onHeaders = ({ 'raft-position': position }: ResponseHeaders) => {
         if (position !== undefined) resolve({ position: Number(position), digest })
       }
-      const answer = this.#digestClient.request({ ...request, onHeaders }).then(judgeDigestAnswer)
+      const headers = { 'raft-timeout-ms': String(this.#timeoutMs), 'raft-place': String(place) }
+      const answer = this.#digestClient.request({ ...request, headers, onHeaders }).then(judgeDigestAnswer)
       const digest: Promise<string> = answer.then((whole) => whole.digest)
       // A library before release 0.10 sends no such header.
       digest.then(() => resolve(answer), reject)

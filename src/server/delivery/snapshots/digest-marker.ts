@@ -44,7 +44,7 @@ export class DigestMarker {
     const { index, position, version } = marker
     let problem: string
     try {
-      const answer = await hooks.digest()
+      const answer = await hooks.digest(this.#rules.place)
       // Another release may have taken over the state, and it may compute the digest in another way.
       await hooks.position()
       const versionAfter = hooks.description.machine?.version ?? 1

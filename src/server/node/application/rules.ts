@@ -7,7 +7,7 @@ import type { CoreWith } from '../shared/core.ts'
 import { type CopyParts, recordCopy } from './copies.ts'
 import type { OwnResults } from './own-results.ts'
 
-type Uses = CoreWith<'gate' | 'store', 'storage'>
+type Uses = CoreWith<'gate' | 'members' | 'store', 'storage'>
 
 interface Parts extends CopyParts {
   readonly readers: Readers
@@ -28,6 +28,10 @@ export function instanceRules(core: Uses, parts: Parts): InstanceRules {
     },
     get digestIndex() {
       return core.store.application.digestIndex
+    },
+    get place() {
+      const earlier = core.members.filter(({ id }) => id < core.options.id).length
+      return earlier / Math.max(core.members.length, earlier + 1)
     },
     get replayedDigest() {
       return ownResults.digest.wanted

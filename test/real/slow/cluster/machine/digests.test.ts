@@ -22,8 +22,9 @@ it('commands continue during a digest, which still describes its own position', 
   const before = await until('a digest', async () => (await compare())?.digest)
   const { beginDigest } = Exports.prototype
   let failure: Error | null = null
-  t.mock.method(Exports.prototype, 'beginDigest', async function (this: Exports, timeoutMs: number) {
-    const compute = await beginDigest.call(this, timeoutMs)
+  t.mock.method(Exports.prototype, 'beginDigest', async function (this: Exports, timing) {
+    assert.equal(timing.place, 0)
+    const compute = await beginDigest.call(this, timing)
     return async () => {
       await instance.add(undefined, patiently)
       if (failure !== null) throw failure
