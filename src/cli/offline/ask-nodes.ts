@@ -20,8 +20,17 @@ export const askNodes: AskNodes = async (asking, addresses) => {
   const refuse = () => Promise.reject(new Error('This command answers no questions.'))
   const logger = { info: () => {}, warn: () => {} }
   const shared = peerSettings({
-    ...{ id: name, cluster, appUrl: null, hasApplication: false, foundingDigest: '', peerAddress, answer: refuse },
-    ...{ listen: { host: '', port: 0 }, decodeRecords: () => [], logger, random: Math.random },
+    id: name,
+    cluster,
+    appUrl: null,
+    hasApplication: false,
+    foundingDigest: '',
+    peerAddress,
+    answer: refuse,
+    listen: { host: '', port: 0 },
+    decodeRecords: () => [],
+    logger,
+    random: Math.random,
     security: { credentials, allowsPlain: asking.peerInsecure },
   })
   const introduction = { cluster, name, incarnation: randomBytes(8).toString('hex'), wantsToJoin: false }

@@ -45,7 +45,11 @@ export function carryOut(
 ): Promise<EntryId> {
   const begin = (held: HeldDirectory) =>
     beginCluster(plan, {
-      ...{ ...options, held, oldName: replacement?.oldName ?? null, unixMs: Date.now(), random: Math.random() },
+      ...options,
+      held,
+      oldName: replacement?.oldName ?? null,
+      unixMs: Date.now(),
+      random: Math.random(),
       identity: { ...identity, incarnation: randomBytes(8).toString('hex') },
       async onWritten(path) {
         if (replacement?.named)

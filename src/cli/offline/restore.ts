@@ -77,7 +77,13 @@ async function restoreWith(
   const { index, term, timestampMs } = plan.last
   const lacksState = config.appUrl !== null && !plan.hasState
   const json = {
-    ...{ dataDir, cluster, node: name, index, term, renamed: !isOfThisName, lacksState },
+    dataDir,
+    cluster,
+    node: name,
+    index,
+    term,
+    renamed: !isOfThisName,
+    lacksState,
     ...('end' in plan && {
       backup: backup.path,
       timestamp: new Date(timestampMs).toISOString(),

@@ -71,7 +71,12 @@ export function peerSettings(options: TransportOptions) {
   const hostNames = new HostNames(sharedLookup(options.lookup ?? lookup), journal, options.caches)
   return {
     identity: { id, cluster, appUrl, hasApplication, foundingDigest },
-    ...{ peerAddress, answer, listen, decodeRecords, random, rpcTimeoutMs },
+    peerAddress,
+    answer,
+    listen,
+    decodeRecords,
+    random,
+    rpcTimeoutMs,
     /** The second process waits only for `rpcTimeoutMs`, and other checks follow. */
     namesakeWaitMs: Math.min(options.heartbeatIntervalMs ?? 300, rpcTimeoutMs / 2),
     journal,

@@ -60,7 +60,11 @@ export function oldLogOf(survivor: Survivor): OldLog {
   const terms = [...termRuns, ...(snapshot?.history ?? [])]
   return {
     baseIndex: base.index,
-    ...{ commitIndex, hadHooks, place, results, close },
+    commitIndex,
+    hadHooks,
+    place,
+    results,
+    close,
     baseMs: first?.metadata.timestampMs ?? null,
     isWhole: beginning.isEmpty && base.index === beginning.index,
     first: first && { index: base.index, application: () => first.application() },

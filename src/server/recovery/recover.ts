@@ -58,7 +58,11 @@ export async function planRecovery(
   const { place } = log
   return {
     identity: { cluster, name, peerAddress: own.peerAddress },
-    ...{ last, application, hasState, positions, close: survivor.close },
+    last,
+    application,
+    hasState,
+    positions,
+    close: survivor.close,
     known: { index: Math.max(log.known.index, missing?.through ?? 0), term: log.known.term },
     store: () => encodeStore(replayed.copy, nextTurn),
     delivered: deliveredOf(survivor),

@@ -28,7 +28,9 @@ export async function planRestore(disk: ReadOnlyDisk, path: string, nextTurn: Ne
     const { lastIncluded, timestampMs, clusterTimeMs } = opened.metadata
     const last = lastUnskipped(listeners, listeners.lastCommand)
     return {
-      ...{ backup, last: { ...lastIncluded, timestampMs, clusterTimeMs }, known: lastIncluded },
+      backup,
+      last: { ...lastIncluded, timestampMs, clusterTimeMs },
+      known: lastIncluded,
       hasState: part !== null && part?.origin !== 'none',
       hasListeners: listeners.members.length > 0,
       positions: last === 0 ? null : { first: part?.kept?.after ?? last, last },

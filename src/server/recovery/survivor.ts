@@ -76,7 +76,11 @@ export async function openSurvivor(disk: ReadOnlyDisk, directory: string): Promi
     const older = firstId && (await verifyNamed(disk, directory, identity.cluster, firstId).catch(() => null))
     const snapshotIndex = newest?.file.lastIncluded.index ?? 0
     return {
-      ...{ identity, recovered, snapshot, close, missing: judged.missing },
+      identity,
+      recovered,
+      snapshot,
+      close,
+      missing: judged.missing,
       last: { index: lastIndex, term: (termRuns.at(-1) ?? base).term, ...lastTimes },
       commitIndex: Math.min(Math.max(metafile.commitIndex, snapshotIndex), lastIndex),
       first: older ? await open(older) : snapshotIndex === base.index ? snapshot : null,

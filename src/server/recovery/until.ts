@@ -68,7 +68,12 @@ export async function planWithLog(options: UntilOptions, log: OldLog): Promise<U
     const { kept, skipped, ...part } = await keepCommands(options, { ...given, start, from: start.index }, replayed)
     const { index, term, timestampMs, clusterTimeMs } = last
     const plan: UntilPlan = {
-      ...{ ...part, backup, unusable, end, close, known: log.known },
+      ...part,
+      backup,
+      unusable,
+      end,
+      close,
+      known: log.known,
       last: { index, term, timestampMs, clusterTimeMs },
       hasListeners: replayed.store.listeners.members.length > 0,
       commands: { kept, skipped, lost: replayed.lost },

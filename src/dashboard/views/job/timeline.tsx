@@ -51,7 +51,7 @@ export function Timeline({ job, query }: { readonly job: ShownJob; readonly quer
           {axis.toMs > 0 && <Scale axis={axis} nowMs={shown.some(({ untilMs }) => untilMs !== null) ? nowMs : null} />}
           <ol aria-label="Timeline">
             {shown.map((row) => (
-              <TimelineRow key={row.key} {...{ job, row, axis }} startsOpen={opened.includes(row)} />
+              <TimelineRow key={row.key} job={job} row={row} axis={axis} startsOpen={opened.includes(row)} />
             ))}
           </ol>
         </div>

@@ -3,8 +3,9 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
 import { CompactedError, ReadError } from '../../base/errors.ts'
+import { CommandJsonWriter, maxJsonBytesOf } from '../../json/command-json.ts'
 import type { LoggedCommand as Command, CommittedRead, Node } from '../../node/contract.ts'
-import { answerJson, isoTime } from '../http/answer.ts'
+import { answerJson } from '../http/answer.ts'
 import {
   endOf,
   heartbeatMs,
@@ -227,14 +228,10 @@ function eventOf(command: Command): readonly Uint8Array[] {
   return [Buffer.from(`id: ${command.index}\nevent: command\ndata: `), json, Buffer.from('\n\n')]
 }
 
-/** Returns a command as JSON. It copies the stored bytes, because parsing them would round numbers of twenty digits. */
-function jsonOf({ index, term, timestampMs, kind, payload, key, traceparent, schedule, skipped }: Command): Buffer {
-  const head = [`{"index":${index},"term":${term},"timestamp":"${isoTime(timestampMs)}"`]
-  if (key !== null) head.push(`"key":${JSON.stringify(key)}`)
-  if (traceparent !== null) head.push(`"traceparent":${JSON.stringify(traceparent)}`)
-  if (schedule !== undefined)
-    head.push(`"schedule":${JSON.stringify({ name: schedule.name, due: new Date(schedule.dueMs) })}`)
-  head.push(kind === 'json' ? '"command":' : `"bytes":"${Buffer.from(payload).toString('base64')}"`)
-  const tail = Buffer.from(skipped ? ',"skipped":true}' : '}')
-  return Buffer.concat([Buffer.from(head.join(',')), ...(kind === 'json' ? [payload] : []), tail])
+const writer = new CommandJsonWriter()
+
+function jsonOf(command: Command): Buffer {
+  const { payload, schedule: due = null, skipped: isSkipped } = command
+  const json = Buffer.allocUnsafe(maxJsonBytesOf(command, payload.length, due !== null))
+  return json.subarray(0, writer.put(json, 0, { command, version: 0, due, isSkipped }))
 }

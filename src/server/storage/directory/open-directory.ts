@@ -129,7 +129,12 @@ async function found(options: DirectoryOptions): Promise<Metafile> {
   const foundingConfiguration = options.identity.foundingConfiguration ?? { members: [] }
   const alone = { founders: {}, foundingDigest: foundingDigest(foundingConfiguration), joinedIndex: 0 }
   const identity: Identity = {
-    ...{ cluster, nodeId, incarnation, foundingConfiguration, restoredFrom: null, after: { index: 0, term: 0 } },
+    cluster,
+    nodeId,
+    incarnation,
+    foundingConfiguration,
+    restoredFrom: null,
+    after: { index: 0, term: 0 },
     ...(origin ?? alone),
   }
   await createFirstSegment(disk, directory, logIdentity(cluster, incarnation), segmentBytes)

@@ -78,7 +78,11 @@ export class Metafile {
       hardState: { currentTerm, votedFor: null },
       run: null,
       promisedMs: null,
-      ...{ commitIndex: 0, commitTerm: 0, isUnconfirmed: false, bootId: null, lastAtStop: null },
+      commitIndex: 0,
+      commitTerm: 0,
+      isUnconfirmed: false,
+      bootId: null,
+      lastAtStop: null,
     }
     const slots = await SlotFile.create(disk, directory, metafileName, metafileFormat, encode(content))
     return new Metafile(slots, content)

@@ -44,7 +44,11 @@ export async function readKeptCommands(first: FirstSnapshot): Promise<KeptComman
   }
 
   return {
-    ...{ from, after, through, sure, skipped: new Set(skipped) },
+    from,
+    after,
+    through,
+    sure,
+    skipped: new Set(skipped),
     statePosition: part.origin === 'instance' ? part.state.position : null,
     isStored: first.isStored,
     openSnapshot: first.open,
