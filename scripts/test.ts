@@ -12,6 +12,7 @@ import { compileTexts } from './build/compile.ts'
 import { testSeed } from './harness/test-seed.ts'
 import { buildCachedSidecar } from './test/cached-sidecar.ts'
 import { isExpectedSkip } from './test/expected-skips.ts'
+import { surviveKillsOf } from './test/killed-processes.ts'
 import { placeOf } from './test/places.ts'
 import { Report } from './test/report.ts'
 
@@ -62,6 +63,7 @@ const report = new Report(
   testSeed,
   (reason) => isExpectedSkip(reason, process.env),
 )
+surviveKillsOf(compiled)
 const isQuiet = (_file: string, at: number) => placeOf(names[at] ?? '').isQuiet
 await runFiles(compiled.filter((file, at) => !isQuiet(file, at)))
 await runFiles(compiled.filter(isQuiet))

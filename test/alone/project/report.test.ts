@@ -5,7 +5,7 @@ import { execFile } from 'node:child_process'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
 import { compileText } from '../../../scripts/build/compile.ts'
 import { isExpectedSkip } from '../../../scripts/test/expected-skips.ts'
@@ -24,11 +24,11 @@ const bodies = {
   late: `it('throws later', () => { setTimeout(() => { throw new Error('too late') }, 1) })`,
 }
 
-test('the report shows each failure with its output and its replay, and hides the output of other processes', async (t) => {
+async function reportOf(t: TestContext, files: Readonly<Record<string, string>>): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'raft-report-'))
   t.after(() => rm(directory, { recursive: true }))
   const programs = new Map<string, readonly string[]>()
-  for (const [name, body] of Object.entries(bodies)) {
+  for (const [name, body] of Object.entries(files)) {
     const program = join(directory, `${name}.mjs`)
     await writeFile(program, `import { describe, it } from 'node:test'\ndescribe('${name}.ts', () => { ${body} })`)
     programs.set(program, [`${name}.ts`])
@@ -37,15 +37,37 @@ test('the report shows each failure with its output and its replay, and hides th
     'report-runner',
     `import { run } from 'node:test'
     import { Report } from './scripts/test/report.ts'
+    import { surviveKillsOf } from './scripts/test/killed-processes.ts'
     const programs = new Map(JSON.parse(process.argv[2]))
+    surviveKillsOf([...programs.keys()])
     const report = new Report(programs, 7, (reason) => reason === 'root is needed')
     for await (const event of run({ files: [...programs.keys()] })) process.stdout.write(report.add(event, 0))
     process.stdout.write(report.summary())
     process.exitCode = 0`,
   )
   // With the variables of this process, the runner would take itself for a test file.
-  const { stdout } = await promisify(execFile)(process.execPath, [runner, JSON.stringify([...programs])], { env: {} })
+  const options = { env: {}, timeout: 120_000, killSignal: 'SIGKILL' } as const
+  const { stdout } = await promisify(execFile)(process.execPath, [runner, JSON.stringify([...programs])], options)
   t.diagnostic(stdout)
+  return stdout
+}
+
+test('a process that is killed within a message, or whose child keeps its output open, fails without a hang', async (t) => {
+  const killedAfter = (code: string) => `it('is killed', async () => { ${code}; process.kill(process.pid, 'SIGKILL') })`
+  const untilRunnerEnds = "'while kill -0 ' + process.ppid + '; do sleep 1; done'"
+  const stdout = await reportOf(t, {
+    cut: killedAfter("(await import('node:fs')).writeSync(1, Buffer.from([255, 15, 0, 0, 1, 0, 255, 15]))"),
+    orphan: killedAfter(
+      `(await import('node:child_process')).spawn('/bin/sh', ['-c', ${untilRunnerEnds}], { stdio: 'inherit' })`,
+    ),
+    passes: bodies.passes,
+  })
+  for (const name of ['cut', 'orphan']) assert.ok(stdout.includes(`✖ the process of ${name}.ts`), name)
+  assert.match(stdout, /\n1 passed, 2 failed, 1 skipped\n$/)
+})
+
+test('the report shows each failure with its output and its replay, and hides the output of other processes', async (t) => {
+  const stdout = await reportOf(t, bodies)
   assert.match(stdout, /✖ fails\.ts › a sum › is right\n {2}Error: wrong sum\n +at .*fails\.mjs/)
   for (const text of ['| the cause', 'Note: a hint', 'code 3', '| last words', 'cannot load', 'too late'])
     assert.ok(stdout.includes(text), text)
