@@ -33,9 +33,12 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'In such a cluster, reads can stop with the writes when no follower can save a write. That happens if the leader had noticed no fault before that write. It notices a silent follower within two heartbeats, but a full or hanging disk may show only at a write. So in an idle cluster, the faults can be any time apart. Sessions may then lose their locks.',
     'The cluster may forget a long result before its idempotency key. A retry then gets `result-unknown`.',
   ],
+  Locks: [
+    'Undoing a restore with `reset --undo` lowers the fencing tokens again. [An undo with `cluster recover`](../operate/disasters.md#undo-a-restore) keeps them rising.',
+  ],
   'Jobs and workflows': [
     'On a nearly full store, the job that `onFailure` adds may lack the data of the failed one.',
-    'A worker learns with a short delay that its job is cancelled or lost. A step that begins meanwhile can overlap a refund by `onFailure` or by another attempt. A step that is in progress when its job is cancelled is not saved, so it runs again if a retry of the parent continues that job.',
+    'A running worker learns within 10 seconds that its job is cancelled or lost. A step that begins meanwhile can overlap a refund by `onFailure` or by another attempt. A step that is in progress when its job is cancelled is not saved, so it runs again if a retry of the parent continues that job.',
     'After its wait, a message counts as received once the job saves a step, or its handler returns, throws or waits again. If you cancel the job before that, the message goes to `onUnread`, although the handler may have got it. Without a `version`, it counts as received if you cancel the job during its first run after the wait.',
     'A workflow with a `version` starts no new work until it has repeated its saved steps. This check leaves out the steps after an error that was not saved, and is weaker with goroutines and threads. It also misses a step that was interrupted before its outcome was saved, so a release that forgot to raise its version can pass that step by.',
   ],
@@ -51,11 +54,12 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
   ],
   Listeners: [
     "A listener can miss commands before its first delivery, while its node is not a member, and after a restore or a recovery. The same holds when its node's disk is nearly full, is damaged or goes back. It can also miss commands if its node catches up from a node with such a gap in its log.",
+    'A listener is told of a gap only together with the next command. In a quiet cluster, it can lack commands without knowing.',
     "A read after `GET /v1/barrier?wait=delivered` is linearizable only if the listener saves its position, and the reader finds at least the barrier's position in the database.",
     'A `skip` leaves the command in the databases that have it. `skip --strict` refuses then, but a node that was just killed may have forgotten a delivery.',
     'A node refuses a listener whose position belongs to another history. If the log has already passed that position, the node notices this only by comparing `positionTimestamp` with its own entry there.',
     'After a recovery, a machine that joins may have other commands under the last indexes. Its node notices that only if it gets the kept commands, so let the machines join before the log is compacted. Do not copy such a database to the recovered machine.',
-    'After a restore or an undo, no node notices that an application without a saved position has commands that were lost. Empty it, or load an earlier copy.',
+    'After a restore, a recovery or an undo, no node notices that an application without a saved position has commands that were lost. That holds for hooks too. Empty the application, or load an earlier copy.',
   ],
   'State machines': [
     'An answer is not compared if it was lost, or if its node was killed before the comparison.',

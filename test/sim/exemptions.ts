@@ -155,6 +155,23 @@ export const excusedOutcomes = {
     what: 'A restored or recovered cluster has only the writes of its source.',
     guarantees: ['you can lose the newest writes.'],
   },
+  'tokens after an undo': {
+    files: ['worst-day/traffic.ts'],
+    what: 'After an undo, a fencing token may be lower than one of the abandoned cluster.',
+    guarantees: ['lowers the fencing tokens again.'],
+  },
+  'hooks ahead': {
+    files: ['worst-day/disasters.ts'],
+    what: 'The operator replaces the state of an application without a position, although no node asks.',
+    guarantees: [
+      'After a restore, a recovery or an undo, no node notices that an application without a saved position',
+    ],
+  },
+  'quiet gap': {
+    files: ['worst-day/settle.ts'],
+    what: 'The operator proposes a command, so that a listener is told of its gap.',
+    guarantees: ['A listener is told of a gap only together with the next command.'],
+  },
   'time ahead': {
     files: ['invariants/truth.ts'],
     what: 'The clock of a sole voter may move timestamps, and jobs then wait.',
@@ -185,8 +202,11 @@ export const excusedOutcomes = {
   },
   'outdated attempt': {
     files: ['whole/workloads/sagas.ts', 'whole/workloads/saga-workflow.ts'],
-    what: 'An attempt that began before a compensation may still begin an effect.',
-    guarantees: ['A step that begins meanwhile can overlap a refund'],
+    what: 'An attempt that began before a compensation may begin an effect for 10 more seconds.',
+    guarantees: [
+      'A running worker learns within 10 seconds that its job is cancelled or lost.',
+      'A step that begins meanwhile can overlap a refund',
+    ],
   },
   'long log': {
     files: ['member.ts'],

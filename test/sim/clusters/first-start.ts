@@ -88,7 +88,11 @@ export class FirstStart {
     const origin = { founders, foundingDigest, after, joinedIndex }
     return new FirstStart({
       identity: {
-        ...{ cluster, nodeId, newIncarnation: incarnation, foundingConfiguration, origin },
+        cluster,
+        nodeId,
+        newIncarnation: incarnation,
+        foundingConfiguration,
+        origin,
         emptyState: emptyState(async () => {}),
       },
       cluster: joined ?? truth.founded(foundingDigest, `founded by ${machine}`),

@@ -275,9 +275,20 @@ export class Links implements Transport {
 
   #add(id: NodeId, address: string): Known {
     const known: Known = {
-      ...{ id, address, announced: null, isAnnouncedNext: false, attempt: 0, attemptUntilMs: 0 },
+      id,
+      address,
+      announced: null,
+      isAnnouncedNext: false,
+      attempt: 0,
+      attemptUntilMs: 0,
       lostDataCheck: new LostDataCheck((peer, standing) => this.#started().greeted(peer, standing)),
-      ...{ dialled: null, accepted: null, hello: null, reached: null, refusal: null, isCalled: false, removal: null },
+      dialled: null,
+      accepted: null,
+      hello: null,
+      reached: null,
+      refusal: null,
+      isCalled: false,
+      removal: null,
     }
     this.#known.set(id, known)
     this.#review(known)

@@ -133,8 +133,14 @@ export class Operator {
       const identity = { cluster: clusterName, name, peerAddress, incarnation: machine.randomId() }
       const held = { disk: disk as NestedDisk, directory, mayGoOn: () => {} }
       const after = await beginCluster(beginning.plan, {
-        ...{ held, identity, segmentBytes, others: beginning.others, oldName: null, isPaused: false },
-        ...{ unixMs: todayMs + this.#world.nowMs, random: this.#random.between(0, 1) },
+        held,
+        identity,
+        segmentBytes,
+        others: beginning.others,
+        oldName: null,
+        isPaused: false,
+        unixMs: todayMs + this.#world.nowMs,
+        random: this.#random.between(0, 1),
       })
       const { store, application } = beginning.inherited
       const writes = [...(machine.cluster?.acknowledged.keys() ?? [])]

@@ -109,10 +109,21 @@ export class StatusChecker {
       world.violated('a stuck listener is critical', `Callers wait for command ${lack.index} at ${id} in vain`)
   }
 
-  /** One of the problems that the nodes show. Null when all say that all is well. */
+  /**
+   * One of the problems that the nodes show. Null when all say that all is well. The warning about a real gap stays for
+   * a day, so it does not count. listeners/inbox.ts checks that the gap had a cause.
+   */
   get complaint(): string | null {
+    const isTrueGap = (reporter: string, name: string, what: string) => {
+      const named = /^The listener of (\S+)/.exec(what)?.[1] ?? reporter
+      return (
+        name === 'listener-missed' && this.#site.members.some(({ id, listener }) => id === named && listener?.hasMissed)
+      )
+    }
     const [first] = this.#statuses().flatMap(({ id, problems }) =>
-      problems.map(({ name, what }) => `${id} reports ${name}: ${what}`),
+      problems
+        .filter(({ name, what }) => !isTrueGap(id, name, what))
+        .map(({ name, what }) => `${id} reports ${name}: ${what}`),
     )
     return first ?? null
   }

@@ -67,6 +67,15 @@ export class Program {
     this.#client = client
   }
 
+  get nowMs(): number {
+    return this.#setting.world.nowMs
+  }
+
+  /** For how many true milliseconds this process has run since an earlier `nowMs`, or since its last pause. */
+  runningMsSince(atMs: number): number {
+    return (this.nowMs - Math.max(atMs, this.owner.resumedMs)) * this.#setting.world.pace
+  }
+
   /** A text that no other call uses. */
   mark(prefix: string): string {
     return `${prefix}-${this.owner.name}-${++this.#count}`

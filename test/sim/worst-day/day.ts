@@ -72,7 +72,10 @@ export class Day {
     this.truth = new Truth(world)
     this.wires = new Wires(world, world.random('wires'))
     const around = {
-      ...{ world, wires: this.wires, truth: this.truth, hasApplications: false },
+      world,
+      wires: this.wires,
+      truth: this.truth,
+      hasApplications: false,
       compaction: plan.isCompacting ? shortLog : longLog,
       isOnPurpose: (error: unknown) => error instanceof ApplyError && error.message.includes(fatalKey),
     }

@@ -199,6 +199,7 @@ export class Disasters {
       host.wholeFrom = wholeFrom
       host.app.mayMissBefore = Number.POSITIVE_INFINITY
       // Without a position, no node can notice that the application has gone on.
+      if (!day.receiver.hasPosition) day.world.excuse('hooks ahead')
       if (!day.receiver.hasPosition || day.random.chance(0.5)) host.app.load(rows)
     }
     return ending
@@ -234,7 +235,7 @@ export class Disasters {
       reset(day, host)
     }
     if (!receiver.hasPosition && !(receiver.hasSnapshots && next.hasState) && !next.beginsWith(first.app.rows))
-      if (receiver.kind === 'hooks') first.app.load([])
+      if (receiver.kind === 'hooks' && day.world.excuse('hooks ahead')) first.app.load([])
     const olds = before.map(
       ({ host, ...rest }) => [host, { ...rest, old: operateOnce(day, host, lastUsed) ?? '' }] as const,
     )

@@ -45,6 +45,7 @@ export function settle(day: Day, hosts: readonly Host[] = day.hosts): void {
 function reportGap(day: Day, { node, app }: Host): void {
   const last = day.era.positionAt(Number.POSITIVE_INFINITY)
   if (node === null || last <= day.era.beginning || last >= node.status().firstIndex || app.isDown) return
+  day.world.excuse('quiet gap')
   day.outcome(node.proposeCommitted({ kind: 'json', payload: Buffer.from('"after the gap"') }, timeoutMs))
 }
 

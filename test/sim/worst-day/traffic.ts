@@ -64,6 +64,7 @@ export class Traffic {
       return token > 0
     })
     if (token <= day.tokens.floor) day.fail('fencing tokens rise', `${token} follows ${day.tokens.floor}`)
+    if (token <= day.tokens.highest) day.world.excuse('tokens after an undo')
     day.tokens = { highest: Math.max(day.tokens.highest, token), floor: token }
     const changes = [{ op: 'set', key: 'fenced', json: `${token}`, session }] as const
     this.#change({ op: 'transactions', list: [{ conditions: [{ op: 'lock', lock, token }], changes }] })
@@ -151,7 +152,10 @@ export class Traffic {
   #schedule(): void {
     const { random } = this.#day
     this.#change({
-      ...{ op: 'schedule', name: `s${random.below(2)}`, missed: 'run-once', json: `${++this.#count}` },
+      op: 'schedule',
+      name: `s${random.below(2)}`,
+      missed: 'run-once',
+      json: `${++this.#count}`,
       timing: { kind: 'every', everyMs: random.pick([10_000, 3_600_000]) },
       job: random.pick([null, { queue: 'mails' }]),
     })

@@ -6,12 +6,16 @@ import { type Plot, runPlot } from '../history.ts'
 
 /** Returns how often the checker has demanded a problem. */
 async function play(plot: Partial<Plot>, count: 'demands' | 'criticalDemands' = 'demands'): Promise<number> {
+  return (await run(plot))[count]
+}
+
+async function run(plot: Partial<Plot>) {
   const usual = { seed: 1, members: 3, learners: 0, receiver: 'durable', faults: [], calmMs: 1000 } as const
-  const { violation, [count]: demands } = await new Promise<ReturnType<typeof runPlot>>((resolve) =>
+  const { violation, ...result } = await new Promise<ReturnType<typeof runPlot>>((resolve) =>
     setImmediate(() => resolve(runPlot({ ...usual, ...plot }))),
   )
   assert.equal(violation, null, `${violation?.invariant}: ${violation?.message}`)
-  return demands
+  return result
 }
 
 const plots: Readonly<Record<string, Partial<Plot>>> = {
@@ -55,6 +59,15 @@ test("a learner's listener misses no command when the disk of its source fills u
     faults: [['filled-disk', 'other']],
     calmMs: 3000,
   })
+})
+
+test('the warning about commands that a listener has really missed on a full disk may outlast the healing', async () => {
+  const faults = [
+    ['dead-application', 'leader'],
+    ['filled-disk', 'leader'],
+  ] as const
+  const { excuses } = await run({ receiver: 'listener', faults, calmMs: 3000 })
+  assert.ok(excuses.includes('listener gap'), 'the listener has missed nothing')
 })
 
 test('ten minutes of load without a fault give no warning', async () => {

@@ -4,8 +4,10 @@
 //
 // A worker that has lost its job may not know yet, and no cluster can stop it. So an effect counts as late only if its
 // attempt began with or after that of the compensation. Tokens are log indexes, so they compare across queues.
+// An earlier attempt must stop within the time for which a session outlives its last confirmation.
 
 import { ChildrenError, type Job, type JobContext, JobError } from '../../../../src/js/client/client.ts'
+import { freeAfterMs } from '../../../../src/server/node/services/sessions/local-session.ts'
 import type { Random } from '../../world/random.ts'
 import { Mishap, type Program } from '../program.ts'
 
@@ -41,6 +43,9 @@ export interface Saga {
   faultyRelease: 'none' | 'running' | 'corrected'
   /** The token of the earliest attempt that has begun to compensate. */
   compensatedBy: number
+  compensatedMs: number
+  /** When each attempt of the saga itself began, by its token. */
+  readonly attempts: Map<number, number>
   /** An attempt from before the compensation has begun an effect after it. */
   hasOutdatedEffect: boolean
   /** The token of the latest attempt that has begun. */
@@ -68,6 +73,8 @@ export function drawSaga(id: string, random: Random): Saga {
     isFixed: false,
     faultyRelease: 'none',
     compensatedBy: Number.POSITIVE_INFINITY,
+    compensatedMs: Number.POSITIVE_INFINITY,
+    attempts: new Map(),
     hasOutdatedEffect: false,
     latestToken: 0,
     effects: new Map(),
@@ -119,7 +126,8 @@ export interface ChildData {
   readonly call: Call
 }
 
-export function compensate(saga: Saga, token: number): void {
+export function compensate(saga: Saga, token: number, nowMs: number): void {
+  saga.compensatedMs = Math.min(saga.compensatedMs, nowMs)
   saga.compensatedBy = Math.min(saga.compensatedBy, token)
 }
 
@@ -129,6 +137,7 @@ export class SagaRun {
   readonly #saga: Saga
   readonly #token: number
   readonly #context: JobContext
+  #isChild = false
   readonly #started = new Set<string>()
 
   constructor(program: Program, saga: Saga, { token }: Job, context: JobContext) {
@@ -142,6 +151,7 @@ export class SagaRun {
     const saga = this.#saga
     const { step, sleep, saved } = this.#context
     saga.latestToken = Math.max(saga.latestToken, this.#token)
+    if (!saga.attempts.has(this.#token)) saga.attempts.set(this.#token, this.#program.nowMs)
     if (saga.faultyRelease === 'running' || saved('new')) await step('new', () => {})
     try {
       await this.#run(saga.root)
@@ -155,9 +165,22 @@ export class SagaRun {
     }
   }
 
+  /** When a later attempt of the same saga began. */
+  get #replacedMs(): number {
+    const later = this.#isChild ? undefined : [...this.#saga.attempts].find(([token]) => token > this.#token)
+    return later?.[1] ?? Number.POSITIVE_INFINITY
+  }
+
+  #mustBeRecent(effect: string, outdatedMs: number): void {
+    const lateMs = Math.round(this.#program.runningMsSince(outdatedMs))
+    if (lateMs > freeAfterMs)
+      this.#program.violated('an outdated attempt stops', `it begins ${effect} of ${this.#saga.id} after ${lateMs} ms`)
+  }
+
   #refund(): void {
     const saga = this.#saga
-    compensate(saga, this.#token)
+    this.#mustBeRecent('the refund', this.#replacedMs)
+    compensate(saga, this.#token, this.#program.nowMs)
     for (const [name, { isOutdated }] of saga.effects) {
       // The calls within a family are undone together with it.
       if (name !== 'ship' && this.#started.has(name.split(' ')[0] as string)) continue
@@ -167,6 +190,7 @@ export class SagaRun {
   }
 
   async ofChild(call: Call): Promise<void> {
+    this.#isChild = true
     if (call.kind === 'child') return await this.#effect(call)
     const sound = { flaw: 'none', busy: 0, ms: call.ms } as const
     const parts: Part[] = [
@@ -229,6 +253,7 @@ export class SagaRun {
     const { id, shape, compensatedBy, executions, effects, latestToken, savedBy, isFixed } = this.#saga
     if (this.#token >= compensatedBy)
       program.violated('no effect follows its compensation', `it begins ${name} of ${id} (${shape})`)
+    this.#mustBeRecent(name, Math.min(this.#saga.compensatedMs, this.#replacedMs))
     if (compensatedBy !== Number.POSITIVE_INFINITY) this.#saga.hasOutdatedEffect = true
     if (this.#token >= (savedBy.get(name) ?? Number.POSITIVE_INFINITY))
       program.violated('a saved step never runs again', `it runs ${name} of ${id} again`)
