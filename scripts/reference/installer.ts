@@ -11,7 +11,7 @@ export function installerPage(): string {
     'the help text in `scripts/install.sh`',
     textBlock(usage.replace(/^(Usage:)? +/gm, '')),
     prose(introduction),
-    '[Installing](../operate/installing.md) shows a complete setup, and [Settings](settings.md) lists every setting. Read [Backups](../operate/backups.md) before you replace the data of a node.',
+    '[Installing](../operate/installing.md) shows a complete setup, and [Settings](settings.md) lists every setting. Read [Recovering from a disaster](../operate/disasters.md) before you replace the data of a node.',
     ...sections.flatMap(section),
   )
 }

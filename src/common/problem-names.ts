@@ -42,7 +42,7 @@ export const problemNames = [
    * side has a majority.
    *
    * 1. On **every** node of the side that you give up, do steps 1 to 3 above. Leave these nodes stopped.
-   * 2. [Recover](../operate/backups.md#recover-from-the-loss-of-a-majority) from a node of the side that you keep, and
+   * 2. [Recover](../operate/disasters.md#recover-from-the-loss-of-a-majority) from a node of the side that you keep, and
    *    wait until it accepts writes. With a listener, follow
    *    [its steps](../webhooks/listeners.md#after-a-restore-or-a-recovery).
    * 3. Start the stopped nodes and their applications. They join the recovered cluster.
@@ -63,7 +63,7 @@ export const problemNames = [
    *
    * An interrupted restore, recovery or undo is the exception. The nodes with the earlier data elect no leader, unless
    * their cluster has continued since the restore. Finish the restore, or [undo
-   * it](../operate/backups.md#undo-a-restore).
+   * it](../operate/disasters.md#undo-a-restore).
    *
    * Follow the advice of `status` on each node of the cluster that has stopped. Keep the `old-*` directories that
    * `reset` leaves, because they hold the only copy of that cluster's last writes. If neither cluster has a majority,
@@ -91,7 +91,7 @@ export const problemNames = [
    *    one more voter, for up to `BOOT_WAIT_MS`.
    *
    * Only if a majority of the voters is gone permanently, [recover from a surviving
-   * node](../operate/backups.md#recover-from-the-loss-of-a-majority). That can lose recent writes.
+   * node](../operate/disasters.md#recover-from-the-loss-of-a-majority). That can lose recent writes.
    *
    * **If the leader changes often**, writes pause during each election. The label `reason` of the metric
    * `raft_sidecar_leader_changes_total` says why it changed. Look for an unreliable network, a stalled disk or an
@@ -514,7 +514,7 @@ export const problemNames = [
    *
    * Run `raft-sidecar resume`, which only lists what is paused. If workflows wait for messages, follow the steps below
    * before you cancel anything. Otherwise cancel the jobs that [must not run
-   * again](../operate/backups.md#decide-what-runs-again), and run `raft-sidecar resume --all`.
+   * again](../operate/disasters.md#decide-what-runs-again), and run `raft-sidecar resume --all`.
    *
    * - An application that sets `paused: false` at startup resumes that queue. Setting a schedule again does not resume
    *   it.
@@ -634,7 +634,7 @@ export const problemNames = [
    * up.
    *
    * Check the clocks with `timedatectl` on every member. If they are right, wait, which loses nothing. If the wait is
-   * too long, you can [restore](../operate/backups.md#restore-a-backup) a backup from before the jump. **That loses all
+   * too long, you can [restore](../operate/disasters.md#restore-a-backup) a backup from before the jump. **That loses all
    * later writes**, so keep the old directories.
    */
   'time-ahead',

@@ -48,7 +48,7 @@ if (process.platform !== 'linux' || process.getuid?.() !== 0) {
 await installTools()
 const image = await createImage(values.debian)
 const imageWithNode = chosen.includes('The npm package') ? await createImage(values.debian, 'nodejs') : image
-// As in docs/operate/installing.md.
+// As in docs/operate/installing.md and docs/operate/tutorial.md.
 if (values.packages === undefined) await run('npm', ['run', 'package', '--', '--node', values.node])
 const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-systemd-'))
 try {

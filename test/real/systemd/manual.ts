@@ -9,10 +9,12 @@ const manual = new URL('../../../docs/', import.meta.url)
 const pages = [
   'machines/deploying.md',
   'operate/backups.md',
+  'operate/disasters.md',
   'operate/installing.md',
   'operate/members.md',
   'operate/other-tools.md',
   'operate/security.md',
+  'operate/tutorial.md',
   'operate/upgrading.md',
 ]
 

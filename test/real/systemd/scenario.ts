@@ -16,6 +16,7 @@ import { checkComingAndGoing, checkGrowing, checkReplacement } from './groups/me
 import { checkMistakes } from './groups/mistakes.ts'
 import { checkArchive, checkNpm } from './groups/packages.ts'
 import { checkRotations } from './groups/secrets.ts'
+import { followTutorial } from './groups/tutorial.ts'
 import { Machine } from './machines/machine.ts'
 import { Operator } from './machines/operator.ts'
 import { npmPackage } from './machines/releases.ts'
@@ -23,6 +24,7 @@ import { createSite, startHaproxy } from './machines/site.ts'
 import { type Group, type Machines, World } from './world.ts'
 
 const groups: Readonly<Record<string, Group>> = {
+  'From empty machines to production': followTutorial,
   'Install and change settings': checkInstall,
   'Steps that fail': checkFailingSteps,
   'A second service': checkSecondService,

@@ -3,7 +3,7 @@
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { copyFile, mkdir, rm, symlink, writeFile } from 'node:fs/promises'
+import { copyFile, cp, mkdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
@@ -40,6 +40,16 @@ export class Operator {
 
   async install(npmPackage: string): Promise<void> {
     await run('tar', ['-xf', npmPackage, '-C', join(this.#root, 'opt')])
+  }
+
+  /** Returns the command that gives a shell Node.js and npm, without a registry. */
+  async addNpm(): Promise<string> {
+    const { stdout } = await run('npm', ['root', '--global'])
+    await cp(join(stdout.trim(), 'npm'), `${this.#root}/opt/npm`, { recursive: true })
+    await mkdir(`${this.#root}/opt/npm-tools`)
+    for (const name of ['npm', 'npx'])
+      await symlink(`/opt/npm/bin/${name}-cli.js`, `${this.#root}/opt/npm-tools/${name}`)
+    return 'export PATH=/opt/npm-tools:/opt/tools:/usr/bin npm_config_offline=true npm_config_update_notifier=false'
   }
 
   async emptyDirectory(): Promise<void> {
