@@ -50,8 +50,13 @@ export function setUp(position = 0) {
           disk.saved = place
         },
       },
-      ...{ gate: null, clock, random: () => 1, logger: recordLog([]), onFatal: assert.fail },
-      ...{ maxBatchCommands: 100, maxBatchBytes: 1000 },
+      gate: null,
+      clock,
+      random: () => 1,
+      logger: recordLog([]),
+      onFatal: assert.fail,
+      maxBatchCommands: 100,
+      maxBatchBytes: 1000,
     })
     listener.start(log, { answered: (attempt) => attempts.push(attempt), listenerMoved: () => {} })
     listener.commit(log.entries.length)

@@ -50,7 +50,12 @@ const idle = { freeBytes: async () => 0, onWaiting: async () => {}, unixMs: () =
 function start(name: string, members: Configuration | null, ask: (address: Address) => Promise<NodeAnswer>) {
   const seen = { questions: 0, founded: false }
   const search = new ClusterSearch({
-    ...{ ...idle, name, incarnation: `of ${name}`, showTo: async () => `of ${name}`, members, after },
+    ...idle,
+    name,
+    incarnation: `of ${name}`,
+    showTo: async () => `of ${name}`,
+    members,
+    after,
     join: async () => [{ host: name, port: 1 }],
     ask: async (address) => {
       seen.questions++

@@ -15,8 +15,13 @@ function member(state: Partial<ClusterState> | null, after = noEntry): Asked {
 }
 
 const waiting: Asked = {
-  ...{ type: 'waiting', name: 'n2', incarnation: 'i', membersDigest: null },
-  ...{ unixMs: 0, freeBytes: 0, beginsLater: true },
+  type: 'waiting',
+  name: 'n2',
+  incarnation: 'i',
+  membersDigest: null,
+  unixMs: 0,
+  freeBytes: 0,
+  beginsLater: true,
 }
 
 const cases: readonly [name: string, answer: Asked, objection: RegExp | null][] = [

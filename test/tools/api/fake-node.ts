@@ -14,6 +14,7 @@ import type {
   NodeChange,
   NodeStatus,
   OpenBackup,
+  ProposalWait,
   Reader,
   ReadMode,
   SkipMode,
@@ -61,6 +62,10 @@ interface Waiter {
   readonly wake: () => void
 }
 
+function unprepared(): never {
+  throw new Error('The test has prepared no answer for this call of the node')
+}
+
 export class FakeNode implements Node {
   readonly beginningIndex = 0
   readonly id = 'n1'
@@ -89,7 +94,7 @@ export class FakeNode implements Node {
   onBatch: (commands: readonly NewCommand[]) => Promise<readonly (AppliedCommand | ProposalError)[]> = async (
     commands,
   ) => commands.map((_command, at) => appliedAt(42 + at))
-  onSkip: (index: number, isForced: boolean) => Promise<SkippedCommand> = async () => ({
+  onSkip: (index: number, isForced: boolean) => Promise<Omit<SkippedCommand, 'listeners'>> = async () => ({
     ...placeAt(42),
     applications: { n1: 'rejected' },
   })
@@ -107,6 +112,20 @@ export class FakeNode implements Node {
   onWait: (reader: Reader, index: number) => Promise<void> = async (reader, index) => {
     this.applied[reader] = index
   }
+  receiver: Node['receiver'] = 'hooks'
+  machinePosition: Node['machinePosition']
+  sessions: Node['sessions'] = { open: unprepared, attach: unprepared, detach: unprepared, ping: unprepared }
+  admitVersion: Node['admitVersion'] = () => null
+  deliveries: Node['deliveries'] = () => []
+  proposeDelivered: Node['proposeDelivered'] = unprepared
+  deliveredBarrier: Node['deliveredBarrier'] = unprepared
+  redeliver: Node['redeliver'] = unprepared
+  repair: Node['repair'] = unprepared
+  accept: Node['accept'] = unprepared
+  compareStates: Node['compareStates'] = unprepared
+  quoteResults: Node['quoteResults'] = unprepared
+  watchJobs: Node['watchJobs'] = unprepared
+  readLogPage: Node['readLogPage'] = unprepared
 
   admit(sizeBytes: number): ProposalError | null {
     return this.onAdmit(sizeBytes)
@@ -120,7 +139,7 @@ export class FakeNode implements Node {
   }
   proposeBatch(
     commands: readonly NewCommand[],
-    wait: 'applied' | 'committed',
+    wait: ProposalWait,
     timeoutMs: number,
   ): Promise<readonly (AppliedCommand | ProposalError)[]> {
     this.batches.push({ commands, wait, timeoutMs })

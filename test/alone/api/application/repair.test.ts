@@ -14,7 +14,7 @@ for (const [path, headers] of proposals) {
   test(`${path} proposes nothing until its version is in force`, async (t) => {
     const { node, send } = await startApi(t)
     const refusal = new ProposalError('upgrade-pending', 'not_applied', 'n3 holds it back')
-    Object.assign(node, { admitVersion: (version: number) => (version > 2 ? refusal : null) })
+    node.admitVersion = (version) => (version > 2 ? refusal : null)
     const answers = []
     for (const version of ['3', '0', '-1', '1.5', 'two', '']) {
       const { status, json } = await send('POST', `${path}?version=${version}`, { headers, body: '1' })
@@ -32,14 +32,12 @@ for (const [path, headers] of proposals) {
 test('a repair passes on its member, source and time, and answers with its state or its refusal', async (t) => {
   const { node, send } = await startApi(t)
   const calls: unknown[] = []
-  const running = { member: 'n3', from: 'n1', index: 42, state: 'running', detail: null }
-  Object.assign(node, {
-    async repair(...given: unknown[]) {
-      calls.push(given)
-      if (given[1] === null) throw new RepairError('cannot-repair', 'no majority agrees')
-      return running
-    },
-  })
+  const running = { member: 'n3', from: 'n1', index: 42, state: 'running', detail: null } as const
+  node.repair = async (...given) => {
+    calls.push(given)
+    if (given[1] === null) throw new RepairError('cannot-repair', 'no majority agrees')
+    return running
+  }
   assert.deepEqual((await send('POST', '/v1/members/n3/repair?from=n1&timeout=2s')).json, running)
   const { status, json } = await send('POST', '/v1/members/n3/repair')
   assert.deepEqual([status, json.code, json.outcome], [409, 'cannot-repair', 'not_applied'])
@@ -55,11 +53,9 @@ test('answers are accepted for one member or for all, and states are compared', 
     index: 9,
     outcome: 'incomplete',
     instances: [{ member: 'n1', version: 1, digest: null, problem: 'none' }],
-  }
-  Object.assign(node, {
-    accept: async (member: string | null) => (member === null ? 1 : 2),
-    compareStates: async () => compared,
-  })
+  } as const
+  node.accept = async (member) => (member === null ? 1 : 2)
+  node.compareStates = async () => compared
   assert.deepEqual((await send('POST', '/v1/application/accept')).json, { index: 1 })
   assert.deepEqual((await send('POST', '/v1/application/accept?member=n2')).json, { index: 2 })
   assert.deepEqual((await send('POST', '/v1/application/compare')).json, compared)

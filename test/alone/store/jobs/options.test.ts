@@ -63,8 +63,19 @@ test('the job of a schedule gets the settings that the cluster version knows', (
 // A repeated request must give the same entry on a node of release 0.5.0.
 test('an add and the job of a schedule have their options in the order of release 0.5.0', () => {
   const add = additionOf('q', '1', {
-    ...{ keep: '5s', maxRun: '4s', maxBackoff: '3s', minBackoff: '2s', attempts: 1 },
-    ...{ maxDelay: '7s', replace: true, unique: 'u', name: 'n', priority: 2, group: 'g', delay: '6s', id: 'i' },
+    keep: '5s',
+    maxRun: '4s',
+    maxBackoff: '3s',
+    minBackoff: '2s',
+    attempts: 1,
+    maxDelay: '7s',
+    replace: true,
+    unique: 'u',
+    name: 'n',
+    priority: 2,
+    group: 'g',
+    delay: '6s',
+    id: 'i',
   })
   const target = '"group":"g","priority":2,"name":"n","unique":"u"'
   const settings = '"settings":{"attempts":1,"minBackoffMs":2000,"maxBackoffMs":3000,"maxRunMs":4000,"keepMs":5000}'

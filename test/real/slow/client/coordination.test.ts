@@ -203,8 +203,14 @@ test('handlers, work under locks and their listeners never see the async context
     for await (const _ of raft.events()) return see('watch')
   })
   assert.deepEqual(seen, {
-    ...{ first: 'worker', failing: 'worker', cancelled: 'worker', onError: 'worker', lock: 'holder', watch: 'watcher' },
-    ...{ 'abort of a job': undefined, 'abort of a lock': undefined },
+    first: 'worker',
+    failing: 'worker',
+    cancelled: 'worker',
+    onError: 'worker',
+    lock: 'holder',
+    watch: 'watcher',
+    'abort of a job': undefined,
+    'abort of a lock': undefined,
   })
 })
 

@@ -147,7 +147,16 @@ export class Scene {
 export async function viewOf(job: Job) {
   const { name, data, opts, progress, returnvalue, failedReason, priority, parent, parentKey, deduplicationId } = job
   return {
-    ...{ name, data, opts, progress, returnvalue, failedReason, priority, parent, parentKey, deduplicationId },
+    name,
+    data,
+    opts,
+    progress,
+    returnvalue,
+    failedReason,
+    priority,
+    parent,
+    parentKey,
+    deduplicationId,
     state: await job.getState(),
     attempts: [job.attemptsStarted, job.attemptsMade, job.stalledCounter],
     stacks: job.stacktrace?.map((stack) => stack.split('\n')[0]),

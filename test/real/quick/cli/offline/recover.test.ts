@@ -79,7 +79,9 @@ async function opened(directory: string) {
   return {
     names: configurations.map(({ configuration }) => configuration.members.map(({ id }) => nodeName(id))),
     log: { base, lastIndex, currentTerm: hardState.currentTerm },
-    ...{ commands, sure: kept?.sure, statePosition: kept?.statePosition },
+    commands,
+    sure: kept?.sure,
+    statePosition: kept?.statePosition,
     state: state?.application,
     store: content,
     position: (await readCursor(nodeDisk, directory)).position,
@@ -102,7 +104,10 @@ test('a whole log is replayed from the empty state, and every entry keeps its in
   assert.deepEqual(found, {
     names: [['n1']],
     log: { base: { index: after.index, term: 2 }, lastIndex: after.index, currentTerm: after.term },
-    ...{ commands, sure: [[0, 0]], statePosition: null, position: 4 },
+    commands,
+    sure: [[0, 0]],
+    statePosition: null,
+    position: 4,
   })
   assert.match(store ?? '', /\["k",5,5\]\t1\n/)
   assert(after.index > Date.now() && after.term > 1e9)

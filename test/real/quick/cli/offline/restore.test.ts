@@ -43,7 +43,10 @@ const members = 'n1=10.0.0.1:4000,n2=10.0.0.2:4000'
 
 /** A member of another cluster with this name. */
 const other: Asked = {
-  ...{ type: 'member', id: 'n2', joined: null, refusal: null },
+  type: 'member',
+  id: 'n2',
+  joined: null,
+  refusal: null,
   founding: { digest: 'd', configuration: { members: [] }, founders: {}, after: { index: 10 ** 14, term: 3 } },
   cluster: { voters: 1, configurationIndex: 1, hasQuorum: true, last: null },
 }
