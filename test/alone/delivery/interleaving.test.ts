@@ -55,8 +55,13 @@ const action: fc.Arbitrary<Action> = fc.oneof(
 /** The state is the list of applied commands, so a repeated, missing or misplaced command shows. */
 class ListApplication implements ApplicationHooks {
   readonly description = undescribed
+  readonly isReconnected = false
   applied: number[] = []
   readonly failures: ('before' | 'after' | 'rejected')[] = []
+
+  digest(): never {
+    assert.fail('This application offers no digest')
+  }
 
   async position(): Promise<number> {
     return this.applied.at(-1) ?? 0

@@ -51,5 +51,7 @@ export const counters: ProposalCounters = {
     'command-skipped': 0,
     'idempotency-key-reused': 0,
     'storage-full': 0,
+    'set-aside': 0,
+    'upgrade-pending': 0,
   },
 }
