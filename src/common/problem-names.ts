@@ -42,7 +42,8 @@ export const problemNames = [
    * side has a majority.
    *
    * 1. On **every** node of the side that you give up, do steps 1 to 3 above. Leave these nodes stopped.
-   * 2. [Recover](../operate/disasters.md#recover-from-the-loss-of-a-majority) from a node of the side that you keep, and
+   * 2. [Recover](../operate/disasters.md#recover-from-the-loss-of-a-majority) from a node of the side that you keep,
+   *    and
    *    wait until it accepts writes. With a listener, follow
    *    [its steps](../webhooks/listeners.md#after-a-restore-or-a-recovery).
    * 3. Start the stopped nodes and their applications. They join the recovered cluster.
@@ -634,8 +635,8 @@ export const problemNames = [
    * up.
    *
    * Check the clocks with `timedatectl` on every member. If they are right, wait, which loses nothing. If the wait is
-   * too long, you can [restore](../operate/disasters.md#restore-a-backup) a backup from before the jump. **That loses all
-   * later writes**, so keep the old directories.
+   * too long, you can [restore](../operate/disasters.md#restore-a-backup) a backup from before the jump. **That loses
+   * all later writes**, so keep the old directories.
    */
   'time-ahead',
   /**
