@@ -76,6 +76,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'The results of earlier commands are gone. A repeated request has no second effect, but may get `result-unknown`.',
     'A watch that lacks an earlier change begins again with the current keys.',
     'An application that restarts with an older state brings its deleted data back. If a repair or a disputed snapshot then replaces that state, the node saves it in the data directory. The next erasure names that file.',
+    'Machines that have left are not erased, and `snapshot --erase` knows only the last 100 of them.',
     'Earlier commands cannot be redelivered, or sent to a new listener.',
     'The reasons for skips and failed repairs are gone, and so are the answers that `deliveries` quotes.',
     'The audit record loses each filter that has a text, such as that of `cancel --search`.',
