@@ -43,8 +43,7 @@ export const problemNames = [
    *
    * 1. On **every** node of the side that you give up, do steps 1 to 3 above. Leave these nodes stopped.
    * 2. [Recover](../operate/disasters.md#recover-from-the-loss-of-a-majority) from a node of the side that you keep,
-   *    and
-   *    wait until it accepts writes. With a listener, follow
+   *    and wait until it accepts writes. With a listener, follow
    *    [its steps](../webhooks/listeners.md#after-a-restore-or-a-recovery).
    * 3. Start the stopped nodes and their applications. They join the recovered cluster.
    */
