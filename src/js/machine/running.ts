@@ -34,6 +34,7 @@ const startOptions = { port: true, host: true, secret: true, maxBodyBytes: true,
 export class Running {
   readonly watches = new Watches(this)
   readonly #replica: Replica
+  readonly #exported: Exports
   readonly #client: Client
   readonly #hooks: Hooks
   readonly #parts: MachineParts
@@ -100,6 +101,7 @@ export class Running {
     this.#beginning = new FirstCommand(this.#parts)
     this.#upgrader = new Upgrader(this.#parts, this.#beginning)
     const exported = new Exports(this.#replica)
+    this.#exported = exported
     this.#hooks = createHooks({
       version: rules.version,
       deterministic: true,
@@ -109,7 +111,7 @@ export class Running {
       snapshot: () => exported.snapshot(this.#failures.save()),
       [beginDigestKey]: (timing) => exported.beginDigest(timing),
       // A node before release 0.10 holds back commands until it has the digest, so there is no time to lose.
-      digest: async () => (await exported.beginDigest({ timeoutMs: 0 }))(),
+      digest: async () => (await exported.beginDigest({ timeoutMs: 0 }))() as Promise<string>,
       restore: async (snapshot, position) => {
         const bytes = await snapshot.bytes()
         this.#replica.restore(bytes)
@@ -170,6 +172,7 @@ export class Running {
 
   close(): Promise<void> {
     this.watches.close()
+    this.#exported.isClosing = true
     return this.#calls.close(async () => {
       for (const chore of [this.#alarm, this.#upgrader, this.#sweeper, ...this.#movers.values()]) chore.stop()
       await Promise.all([this.#client.close(), this.#hooks.close()])

@@ -102,13 +102,19 @@ export interface ApplicationHooks {
    */
   apply(after: number, commands: readonly Entry[], versionAt?: (index: number) => number): Promise<ApplyAnswer>
   /**
-   * The digest of the whole state, and its position. Throws when there is no usable answer. With a promise as its
-   * digest, the application takes commands while it computes that digest. `place` is InstanceRules.place.
+   * The digest of the whole state, and its position. Throws when there is no usable answer. With a `place` (see
+   * InstanceRules.place), the application may compute it in the background.
    */
-  digest(place: number): Promise<{ readonly position: number; readonly digest: string | Promise<string> }>
+  digest(place: number | null): Promise<{ readonly position: number; readonly digest: string | LaterDigest }>
   /** Null when the application does not have this hook. Throws when there is no usable answer. */
   snapshot(): Promise<ApplicationState | null>
   /** Replaces the whole state of the application. When reading `state.body` fails, rejects with the same error. */
   restore(state: StateToRestore): Promise<RestoreOutcome>
   close(): Promise<void>
+}
+
+/** A digest that the application computes while it takes further commands. */
+export interface LaterDigest {
+  readonly text: Promise<string>
+  cancel(): void
 }

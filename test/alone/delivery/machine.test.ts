@@ -212,24 +212,37 @@ describe('a digest', () => {
     const open = []
     const kit = await askAtFour({ digest: true }, (hooks) => {
       const ask = hooks.digest.bind(hooks)
-      hooks.digest = async () => ({
-        ...(await ask()),
-        digest: new Promise((resolve, reject) => open.push({ resolve, reject })),
-      })
+      hooks.digest = async () => {
+        const request = { isCancelled: false }
+        const text = new Promise((resolve, reject) => open.push(Object.assign(request, { resolve, reject })))
+        return { ...(await ask()), digest: { text, cancel: () => Object.assign(request, { isCancelled: true }) } }
+      }
     })
     assert.deepEqual([kit.delivery.appliedIndex, kit.delivery.instance.digest], [5, null])
     return { ...kit, open }
   }
 
-  test('in the background is recorded before the next one is asked for', async () => {
+  test('in the background gives way to the next one, and no command waits for either', async () => {
     const { log, clock, delivery, open } = await askInBackground()
     log.rules.digestIndex = 5
+    log.append(command(6))
+    delivery.commit(6)
     await clock.advance(2000)
-    assert.equal(open.length, 1)
+    assert.deepEqual([delivery.appliedIndex, open.map(({ isCancelled }) => isCancelled)], [6, [true, false]])
+    open[1].resolve('second')
     open[0].resolve('first')
-    await clock.advance(2000)
-    assert.deepEqual(delivery.instance.digest, { index: 4, version: 1, digest: crc32('first'), problem: null })
-    assert.equal(open.length, 2)
+    await clock.settle()
+    assert.deepEqual(delivery.instance.digest, { index: 5, version: 1, digest: crc32('second'), problem: null })
+  })
+
+  test('in the background does not count once another process has taken over', async () => {
+    const { hooks, clock, delivery, open } = await askInBackground()
+    hooks.moveTo(0)
+    await clock.advance(5000)
+    open[0].resolve('old process')
+    open[1].resolve('new process')
+    await clock.settle()
+    assert.equal(delivery.instance.digest?.digest, crc32('new process'))
   })
 
   test('that breaks off in the background is reported, and asked for again on the replay', async () => {
@@ -244,12 +257,14 @@ describe('a digest', () => {
   })
 
   test('in the background ends before a repair replaces the state', async () => {
-    const { hooks, log, clock, open } = await askInBackground()
+    const { hooks, log, clock, delivery, open } = await askInBackground()
     log.snapshot = new FakeSnapshot(3, 3, 'right')
     log.rules.repair = { index: 3, hasSnapshot: true }
     await clock.advance(4000)
-    assert.deepEqual(hooks.restored, [])
+    assert.ok(open[0].isCancelled)
     open[0].resolve('wrong')
+    await clock.settle()
+    assert.equal(delivery.instance.digest, null)
     await clock.advance(4000)
     assert.deepEqual(hooks.restored, ['right'])
   })

@@ -147,6 +147,15 @@ it('a command that is not atomic never has to finish the pass in one turn', asyn
   assert.equal(mock.callCount(), 0)
 })
 
+it('a digest in the background ends when the node has left, or the machine closes', async () => {
+  const exported = new Exports(table().replica)
+  const digest = async (hasLeft: boolean) => (await exported.beginDigest({ timeoutMs: 30_000 }))(() => hasLeft)
+  assert.equal(typeof (await digest(false)), 'string')
+  assert.equal(await digest(true), null)
+  exported.isClosing = true
+  assert.equal(await digest(false), null)
+})
+
 it('only the first member reads a large state at once, and a later one gets the same digest', async (t) => {
   const log = table()
   assert.ok(log.snapshot.length > 2_000_000)

@@ -12,18 +12,23 @@ export interface DigestTiming {
   readonly place?: number
 }
 
-/** Commands wait until it resolves. The function that it resolves with computes the digest. */
-export type BeginDigest = (timing: DigestTiming) => Promise<() => Promise<string>>
+/** Resolves with null if it has ended early, because the node has left or the machine is closing. */
+export type ComputeDigest = (hasNodeLeft?: () => boolean) => Promise<string | null>
+
+/** Commands wait until it resolves. */
+export type BeginDigest = (timing: DigestTiming) => Promise<ComputeDigest>
 
 export async function sendDigestLater(
   response: ServerResponse,
-  { position, compute }: { readonly position: number; readonly compute: () => Promise<string> },
+  { position, compute }: { readonly position: number; readonly compute: ComputeDigest },
   onError: (error: unknown) => void,
 ): Promise<void> {
   const headers = { 'raft-position': position, 'content-type': 'application/json', 'cache-control': 'no-transform' }
   response.writeHead(200, headers).flushHeaders()
   try {
-    response.end(JSON.stringify({ position, digest: await compute() }))
+    const digest = await compute(() => response.destroyed)
+    if (digest === null) response.destroy()
+    else response.end(JSON.stringify({ position, digest }))
   } catch (error) {
     response.destroy()
     onError(error)

@@ -3,7 +3,7 @@
 
 import { createHash } from 'node:crypto'
 import { after, nowMs } from '../../client/clock.ts'
-import type { DigestTiming } from '../../client/hooks/background-digest.ts'
+import type { ComputeDigest, DigestTiming } from '../../client/hooks/background-digest.ts'
 import type { Replica } from '../replica.ts'
 import type { SavedError } from './format.ts'
 import { inSlices } from './portions.ts'
@@ -21,6 +21,8 @@ const spread = { bytesPerMs: 50_000, share: 0.1 }
 const patientSnapshotMs = 15_000
 
 export class Exports {
+  /** Ends the digests in the background, which would delay the shutdown. */
+  isClosing = false
   readonly #replica: Replica
   #hasBrokenOff = false
 
@@ -57,16 +59,19 @@ export class Exports {
   }
 
   /** Resolves with the function that computes the digest of this moment. The caller must call it. */
-  async beginDigest({ timeoutMs, place = 0 }: DigestTiming): Promise<() => Promise<string>> {
+  async beginDigest({ timeoutMs, place = 0 }: DigestTiming): Promise<ComputeDigest> {
     const urgentAtMs = nowMs() + patientShare * timeoutMs
     const slices = inSlices(this.#replica.writeForDigest(), () => nowMs() >= urgentAtMs)
     await this.#prepareForCommands()
     const delayMs = place * Math.min(this.#replica.usage.stateBytes / spread.bytesPerMs, spread.share * timeoutMs)
-    return async () => {
+    return async (hasNodeLeft) => {
       if (delayMs >= 1) await new Promise<void>((resolve) => after(delayMs, resolve))
       const hash = createHash('sha256')
       try {
-        for await (const bytes of slices) hash.update(bytes)
+        for await (const bytes of slices) {
+          if (hasNodeLeft !== undefined && (this.isClosing || hasNodeLeft())) return null
+          hash.update(bytes)
+        }
       } finally {
         void this.#finishTapes({ isUrgent: false })
       }

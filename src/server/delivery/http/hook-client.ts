@@ -37,8 +37,8 @@ export interface HookRequest {
   readonly body: Buffer | null
   readonly traceparent?: string | null
   readonly headers?: Readonly<Record<string, string>>
-  /** Called when the answer begins. */
-  readonly onHeaders?: (headers: ResponseHeaders) => void
+  /** Called when the answer begins. `cancel` ends the request. */
+  readonly onHeaders?: (headers: ResponseHeaders, cancel: () => void) => void
 }
 
 // A Node server closes an idle connection after 5 s. Closing it earlier avoids a request on a connection that the
@@ -175,7 +175,7 @@ class AnswerReader implements Dispatcher.DispatchHandler {
   onResponseStart(_controller: unknown, status: number, headers: ResponseHeaders): void {
     this.#status = status
     this.#headers = headers
-    this.#onHeaders?.(headers)
+    this.#onHeaders?.(headers, () => this.abort(new Error('the answer is no longer needed')))
   }
 
   onResponseData(_controller: unknown, part: Buffer): void {

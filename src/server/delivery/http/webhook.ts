@@ -93,20 +93,21 @@ export class Webhook implements ApplicationHooks {
     return this.#client.isConnecting
   }
 
-  async digest(place: number): ReturnType<ApplicationHooks['digest']> {
+  async digest(place: number | null): ReturnType<ApplicationHooks['digest']> {
     const path = `${this.#basePath}/digest`
     const request = { method: 'GET', path, name: 'digest', isMomentary: true, body: null } as const
     // Only `defineMachine` has a report. Another application may serve only one connection at a time.
-    if (this.description.report === undefined) return judgeDigestAnswer(await this.#client.request(request))
+    if (place === null || this.description.report === undefined)
+      return judgeDigestAnswer(await this.#client.request(request))
     return await new Promise((resolve, reject) => {
-      const onHeaders = ({ 'raft-position': position }: ResponseHeaders) => {
-        if (position !== undefined) resolve({ position: Number(position), digest })
+      const onHeaders = ({ 'raft-position': position }: ResponseHeaders, cancel: () => void) => {
+        if (position !== undefined) resolve({ position: Number(position), digest: { text, cancel } })
       }
       const headers = { 'raft-timeout-ms': String(this.#timeoutMs), 'raft-place': String(place) }
       const answer = this.#digestClient.request({ ...request, headers, onHeaders }).then(judgeDigestAnswer)
-      const digest: Promise<string> = answer.then((whole) => whole.digest)
+      const text: Promise<string> = answer.then((whole) => whole.digest)
       // A library before release 0.10 sends no such header.
-      digest.then(() => resolve(answer), reject)
+      text.then(() => resolve(answer), reject)
     })
   }
 

@@ -6,7 +6,7 @@ import { crc32 } from '../../../common/checksums.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { InstanceRules, TakenDigest } from '../../node/ports.ts'
 import type { Capabilities, InstanceDigest } from '../../node/shared/application-views.ts'
-import type { ApplicationHooks } from '../hooks.ts'
+import type { ApplicationHooks, LaterDigest } from '../hooks.ts'
 
 /** The application may have been restarted just before the request. */
 const maxAttempts = 2
@@ -16,8 +16,8 @@ type Marker = Omit<TakenDigest, 'digest'>
 export class DigestMarker {
   /** The newest answer. */
   digest: InstanceDigest | null = null
-  /** The digest that the application computes in the background. `ended` resolves when its outcome is recorded. */
-  pending: { readonly index: number; readonly ended: Promise<void> } | null = null
+  /** The digest that the application computes in the background. */
+  #pending: { readonly index: number; readonly digest: LaterDigest } | null = null
   /** The newest entry that gets no further attempt. */
   #answeredIndex = 0
   #failed = { index: 0, attempts: 0 }
@@ -34,23 +34,26 @@ export class DigestMarker {
   indexFor(machine: Capabilities | null, appliedIndex: number): number {
     if (!machine?.digest) return Number.POSITIVE_INFINITY
     const { digestIndex, replayedDigest } = this.#rules
-    const isAhead = (index: number) => index >= appliedIndex && index !== this.pending?.index
+    const isAhead = (index: number) => index >= appliedIndex && index !== this.#pending?.index
     if (replayedDigest?.version === machine.version && isAhead(replayedDigest.index)) return replayedDigest.index
     return digestIndex > this.#answeredIndex && isAhead(digestIndex) ? digestIndex : Number.POSITIVE_INFINITY
   }
 
-  /** Call it when the application has reached the marker, and no digest is pending. */
+  /** Call it when the application has reached the marker. Only the newest digest counts, so an earlier one ends. */
   async ask(hooks: ApplicationHooks, marker: Marker): Promise<void> {
     const { index, position, version } = marker
+    this.cancel()
     let problem: string
     try {
-      const answer = await hooks.digest(this.#rules.place)
+      // A replay waits for its digest, so that a deployment cannot pass before that check.
+      const answer = await hooks.digest(index === this.#rules.replayedDigest?.index ? null : this.#rules.place)
+      if (typeof answer.digest !== 'string') this.#pending = { index, digest: answer.digest }
       // Another release may have taken over the state, and it may compute the digest in another way.
       await hooks.position()
       const versionAfter = hooks.description.machine?.version ?? 1
       if (answer.position === position && versionAfter === version) {
         if (typeof answer.digest === 'string') this.#answered({ ...marker, digest: crc32(answer.digest) }, null)
-        else this.pending = { index, ended: this.#awaitDigest(marker, answer.digest) }
+        else void this.#awaitDigest(marker, answer.digest)
         return
       }
       problem =
@@ -60,20 +63,30 @@ export class DigestMarker {
     } catch (error) {
       problem = messageOf(error)
     }
+    this.cancel()
     this.#fail(marker, problem)
   }
 
-  async #awaitDigest(marker: Marker, digest: Promise<string>): Promise<void> {
+  /** Call it before the state is replaced. A later answer would be taken for the digest of the new state. */
+  cancel(): void {
+    this.#pending?.digest.cancel()
+    this.#pending = null
+  }
+
+  /** Cancels the digest if delivery has gone back before its entry, because it comes from a process that has ended. */
+  follow(appliedIndex: number): void {
+    if (this.#pending !== null && appliedIndex < this.#pending.index) this.cancel()
+  }
+
+  async #awaitDigest(marker: Marker, digest: LaterDigest): Promise<void> {
     const { index, version } = marker
-    await digest.then(
-      (text) => this.#answered({ ...marker, digest: crc32(text) }, null),
-      (error: unknown) => {
-        // Report it now: once delivery has passed the entry, only a replay brings a second attempt.
-        if (index > this.#answeredIndex) this.digest = { index, version, digest: null, problem: messageOf(error) }
-        this.#fail(marker, messageOf(error))
-      },
-    )
-    this.pending = null
+    const outcome = await digest.text.catch((error: unknown) => ({ problem: messageOf(error) }))
+    if (this.#pending?.digest !== digest) return
+    this.#pending = null
+    if (typeof outcome === 'string') return this.#answered({ ...marker, digest: crc32(outcome) }, null)
+    // Report it now: once delivery has passed the entry, only a replay brings a second attempt.
+    if (index > this.#answeredIndex) this.digest = { index, version, digest: null, ...outcome }
+    this.#fail(marker, outcome.problem)
   }
 
   #fail(marker: Marker, problem: string): void {
