@@ -3,7 +3,6 @@
 
 import { stat, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
-import lockfile from 'proper-lockfile'
 import { type Client, SidecarError } from '../../js/client/client.ts'
 import { hasCode, InvalidSnapshotError, messageOf } from '../../server/base/errors.ts'
 import { type SavedLog, saveLog } from '../../server/recovery/backups/save-log.ts'
@@ -14,6 +13,7 @@ import type { Printed } from '../sidecar-call.ts'
 import type { BackupDirectory } from './backup-directory.ts'
 import { syncDirectory } from './backup-disk.ts'
 import { cannotWrite } from './backup-file.ts'
+import { lockBackups } from './backup-lock.ts'
 
 export interface LogRun {
   readonly client: Client
@@ -26,13 +26,11 @@ export interface LogRun {
 /** Its time is that of the last whole backup that `--log-only` has taken. */
 const markName = '.last-whole-backup'
 const wholeBackupEveryMs = 3_600_000
-/** The lock of a killed run counts this long. */
-const staleMs = 10_000
 const unconfirmed = 'No majority has confirmed this node, so the directory may lack acknowledged writes'
 
 /** `--with-log`: a backup, and then the log since the previous one. */
 export async function backUpWithLog(run: LogRun): Promise<Printed> {
-  const held = await lock(run.directory.path, 10 * 60_000).catch((error: Error) => error)
+  const held = await lockBackups(join(run.directory.path, '.lock'), 10 * 60_000).catch((error: Error) => error)
   try {
     return await addBackupAndLog(run, held instanceof Error ? held : null)
   } finally {
@@ -49,7 +47,7 @@ export async function backUpLogOnly(run: LogRun): Promise<Printed> {
     if (lacksRoute(error)) throw new CliFailure(cliExitCodes.refused, error.code, failure)
     throw error instanceof Error && 'syscall' in error ? cannotWrite(join(path, '*.log'), error) : error
   }
-  const unlock = await lock(path, staleMs + 2000).catch((error: unknown) =>
+  const unlock = await lockBackups(join(path, '.lock')).catch((error: unknown) =>
     hasCode(error, 'ELOCKED') ? null : failing(error),
   )
   if (unlock === null)
@@ -123,16 +121,4 @@ function reasonOf(error: unknown): string {
 
 function lacksRoute(error: unknown): error is SidecarError {
   return error instanceof SidecarError && error.status === 404
-}
-
-/** Resolves with the function that releases the lock. Files get their names atomically, so a lost lock harms none. */
-async function lock(path: string, patienceMs: number): Promise<() => Promise<void>> {
-  const retries = { retries: patienceMs / 500, factor: 1, minTimeout: 500 }
-  const options = { lockfilePath: join(path, '.lock'), stale: staleMs, realpath: false, onCompromised: () => {} }
-  // The library would retry every error, such as a missing directory.
-  const release = await lockfile.lock(path, options).catch((error: unknown) => {
-    if (hasCode(error, 'ELOCKED')) return lockfile.lock(path, { ...options, retries })
-    throw error
-  })
-  return () => release().catch(() => {})
 }

@@ -3,7 +3,7 @@
 
 import { existsSync } from 'node:fs'
 import { type Backup, type BackupReport, type Client, SidecarError, type Snapshot } from '../../js/client/client.ts'
-import { messageOf } from '../../server/base/errors.ts'
+import { hasCode, messageOf } from '../../server/base/errors.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
@@ -136,6 +136,16 @@ async function takeSnapshot(client: Client): Promise<Printed> {
 
 async function downloadBackup(client: Client, path: string, force: boolean): Promise<Saved> {
   await refuseExisting(path, force)
+  const { lockBackups } = await import('./backup-lock.ts')
+  const unlock = await lockBackups(`${path}.part.lock`).catch((error: unknown) => {
+    // For any other obstacle, such as a missing directory, the download has the better message.
+    if (!hasCode(error, 'ELOCKED')) return null
+    throw usageError(`Cannot save ${path}: another run is writing it. Wait for that run, or give another name`)
+  })
+  return await downloadTo(client, path, force).finally(unlock)
+}
+
+async function downloadTo(client: Client, path: string, force: boolean): Promise<Saved> {
   const backup = await client.openBackup()
   // An unconfirmed backup never replaces an existing file, which may hold newer writes.
   const givesWay = backup.unconfirmedAfter !== null && force && existsSync(path)

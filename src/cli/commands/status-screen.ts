@@ -326,7 +326,7 @@ function instanceFacts(status: Status): Facts {
   const { machine } = status
   if (machine === undefined) return []
   const { version, oldRules } = machine
-  const facts: Facts = [['Instances', `version ${version} of the application; ${comparisonOf(status)}`]]
+  const facts: Facts = [['Instances', `app version ${version}; ${comparisonOf(status)}`]]
   return oldRules === undefined ? facts : [...facts, ['Old rules', oldRulesOf(version, oldRules)]]
 }
 

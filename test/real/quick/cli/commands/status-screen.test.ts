@@ -202,7 +202,7 @@ const comparisons = [
 for (const [status, words] of comparisons) {
   it(`the status screen says "${words}"`, () => {
     const lines = statusScreen(statusOf(status), nowMs).split('\n')
-    assert.ok(lines.includes(`Instances    version 1 of the application; ${words}`), lines.join('\n'))
+    assert.ok(lines.includes(`Instances    app version 1; ${words}`), lines.join('\n'))
     assert.ok(lines.every((line) => line.length <= 80))
   })
 }

@@ -104,7 +104,7 @@ test('`why` shows both answers of a replay that differs, and `repair --accept` l
   await untilStatus('n2', ({ members }) => members.find(({ self }) => self)?.report?.instance?.sharedIndex === index)
   assert.match(
     (await run('status')).stdout,
-    new RegExp(`^Instances +version 1 of the application; results compared through command ${index}$`, 'm'),
+    new RegExp(`^Instances +app version 1; results compared through command ${index}$`, 'm'),
   )
   const incomplete = await run('compare')
   assert.match(

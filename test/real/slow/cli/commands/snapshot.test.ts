@@ -106,6 +106,15 @@ test('a backup succeeds where directories cannot be synced, but not when the syn
   assert.equal((await run(directory, '--keep', '1')).exitCode, 74)
 })
 
+test('two backups to one file take turns', async (t) => {
+  const { run, directory, file, backup, node } = await start(t)
+  node.onBackup = async () => new FakeBackup(backup.bytes)
+  for (const { exitCode, stderr } of await Promise.all([run(file, '--force'), run(file, '--force')]))
+    assert.deepEqual([exitCode, stderr], [0, ''])
+  assert.ok((await readFile(file)).equals(backup.bytes))
+  assert.deepEqual(await readdir(directory), ['orders.snapshot'])
+})
+
 test('a directory is never replaced', async (t) => {
   const { run, file } = await start(t)
   await mkdir(file)
