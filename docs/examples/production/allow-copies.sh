@@ -22,6 +22,9 @@ install -d -o copies -m 700 ~copies ~copies/.ssh
 cat /etc/ssh/ssh_host_ed25519_key.pub
 END
 )
+# You need the copies when all machines are lost, so the keys of your own login work for that user too.
+ssh -n "$backup" 'cat ~/.ssh/authorized_keys | sudo -u copies sh -c "umask 077 && cd ~copies/.ssh &&
+  touch authorized_keys && sort -u -o authorized_keys authorized_keys -"' >/dev/null
 for login; do
   key=$(
     prepare "$login" <<END

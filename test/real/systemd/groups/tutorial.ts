@@ -15,8 +15,8 @@ import type { World } from '../world.ts'
 
 /** Removes what the other groups find prepared. */
 const makeEmpty = `rm -r /root/.ssh /usr/local/bin/orders /etc/systemd/system/application@.service &&
-  sed -i '/ backup$/d' /etc/hosts && sed -i 's,^AuthorizedKeysFile .*,& .ssh/authorized_keys,' ${sshdSettings} &&
-  systemctl restart ssh`
+  sed -i '/ backup$/d' /etc/hosts && sed -i /^AuthorizedKeysFile/d ${sshdSettings} &&
+  install -D -m 644 /etc/ssh/authorized_keys ~admin/.ssh/authorized_keys && systemctl restart ssh`
 
 export async function followTutorial(world: World): Promise<void> {
   const [n1, n2, n3, backupHost] = world.machines
@@ -53,8 +53,9 @@ export async function followTutorial(world: World): Promise<void> {
   })
   await world.step('Copy the backups elsewhere', async () => {
     console.log(await type(commandsOf('Copy the backups elsewhere')))
-    const copies = await backupHost.sh('grep -l desk ~copies/*/orders/*.snapshot | cut -d / -f 4 | sort -u | wc -l')
-    assert.equal(copies, '3', 'each machine has copied a backup with the orders')
+    const count = 'grep -l desk */orders/*.snapshot | cut -d / -f 1 | sort -u | wc -l'
+    const copies = await type(`ssh copies@${backupHost.address} '${count}'`)
+    assert.equal(copies, '3\n', 'the operator can read a copy with the orders from each machine')
   })
   await world.step('A second deployment refills each instance from its snapshot', async () => {
     await type(commandsOf('Deploy the application'))
