@@ -202,9 +202,9 @@ export const excusedOutcomes = {
   },
   'outdated attempt': {
     files: ['whole/workloads/sagas.ts', 'whole/workloads/saga-workflow.ts'],
-    what: 'An attempt that began before a compensation may begin an effect for 10 more seconds.',
+    what: 'An attempt from before a compensation may begin an effect, until its node has known that for 10 seconds.',
     guarantees: [
-      'A running worker learns within 10 seconds that its job is cancelled or lost.',
+      'A running worker learns that its job is cancelled or lost within 10 seconds after its node does.',
       'A step that begins meanwhile can overlap a refund',
     ],
   },

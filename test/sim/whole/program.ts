@@ -49,6 +49,8 @@ export class Program {
   readonly #sleepers = new Set<() => void>()
   #client: Client | null = null
   #count = 0
+  /** What its node had applied at each look, a second apart. 0 while the node did not run. */
+  readonly #nodeIndexes: number[] = Array(11).fill(0)
 
   constructor(setting: Setting, owner: Owner, member: Member | null, release: number) {
     this.#setting = setting
@@ -67,13 +69,16 @@ export class Program {
     this.#client = client
   }
 
-  get nowMs(): number {
-    return this.#setting.world.nowMs
+  /** The last entry that its node has known for the last 10 seconds in which both have run. It needs `watchNode`. */
+  get longKnownIndex(): number {
+    return Math.min(...this.#nodeIndexes)
   }
 
-  /** For how many true milliseconds this process has run since an earlier `nowMs`, or since its last pause. */
-  runningMsSince(atMs: number): number {
-    return (this.nowMs - Math.max(atMs, this.owner.resumedMs)) * this.#setting.world.pace
+  watchNode(): void {
+    const { member } = this
+    this.#nodeIndexes.push(member?.owner?.isPaused ? 0 : (member?.node?.store.appliedIndex ?? 0))
+    this.#nodeIndexes.shift()
+    setTimeout(() => this.watchNode(), 1000).unref()
   }
 
   /** A text that no other call uses. */

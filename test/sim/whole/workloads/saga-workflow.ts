@@ -4,10 +4,9 @@
 //
 // A worker that has lost its job may not know yet, and no cluster can stop it. So an effect counts as late only if its
 // attempt began with or after that of the compensation. Tokens are log indexes, so they compare across queues.
-// An earlier attempt must stop within the time for which a session outlives its last confirmation.
+// An earlier attempt must stop within 10 seconds after its node has learned of the later one.
 
 import { ChildrenError, type Job, type JobContext, JobError } from '../../../../src/js/client/client.ts'
-import { freeAfterMs } from '../../../../src/server/node/services/sessions/local-session.ts'
 import type { Random } from '../../world/random.ts'
 import { Mishap, type Program } from '../program.ts'
 
@@ -43,9 +42,6 @@ export interface Saga {
   faultyRelease: 'none' | 'running' | 'corrected'
   /** The token of the earliest attempt that has begun to compensate. */
   compensatedBy: number
-  compensatedMs: number
-  /** When each attempt of the saga itself began, by its token. */
-  readonly attempts: Map<number, number>
   /** An attempt from before the compensation has begun an effect after it. */
   hasOutdatedEffect: boolean
   /** The token of the latest attempt that has begun. */
@@ -73,8 +69,6 @@ export function drawSaga(id: string, random: Random): Saga {
     isFixed: false,
     faultyRelease: 'none',
     compensatedBy: Number.POSITIVE_INFINITY,
-    compensatedMs: Number.POSITIVE_INFINITY,
-    attempts: new Map(),
     hasOutdatedEffect: false,
     latestToken: 0,
     effects: new Map(),
@@ -126,8 +120,7 @@ export interface ChildData {
   readonly call: Call
 }
 
-export function compensate(saga: Saga, token: number, nowMs: number): void {
-  saga.compensatedMs = Math.min(saga.compensatedMs, nowMs)
+export function compensate(saga: Saga, token: number): void {
   saga.compensatedBy = Math.min(saga.compensatedBy, token)
 }
 
@@ -151,7 +144,6 @@ export class SagaRun {
     const saga = this.#saga
     const { step, sleep, saved } = this.#context
     saga.latestToken = Math.max(saga.latestToken, this.#token)
-    if (!saga.attempts.has(this.#token)) saga.attempts.set(this.#token, this.#program.nowMs)
     if (saga.faultyRelease === 'running' || saved('new')) await step('new', () => {})
     try {
       await this.#run(saga.root)
@@ -165,22 +157,15 @@ export class SagaRun {
     }
   }
 
-  /** When a later attempt of the same saga began. */
-  get #replacedMs(): number {
-    const later = this.#isChild ? undefined : [...this.#saga.attempts].find(([token]) => token > this.#token)
-    return later?.[1] ?? Number.POSITIVE_INFINITY
-  }
-
-  #mustBeRecent(effect: string, outdatedMs: number): void {
-    const lateMs = Math.round(this.#program.runningMsSince(outdatedMs))
-    if (lateMs > freeAfterMs)
-      this.#program.violated('an outdated attempt stops', `it begins ${effect} of ${this.#saga.id} after ${lateMs} ms`)
+  #mustBeUnaware(effect: string, otherToken: number): void {
+    if (this.#token < otherToken && otherToken <= this.#program.longKnownIndex)
+      this.#program.violated('an outdated attempt stops', `it begins ${effect} of ${this.#saga.id}`)
   }
 
   #refund(): void {
     const saga = this.#saga
-    this.#mustBeRecent('the refund', this.#replacedMs)
-    compensate(saga, this.#token, this.#program.nowMs)
+    this.#mustBeUnaware('the refund', saga.latestToken)
+    compensate(saga, this.#token)
     for (const [name, { isOutdated }] of saga.effects) {
       // The calls within a family are undone together with it.
       if (name !== 'ship' && this.#started.has(name.split(' ')[0] as string)) continue
@@ -253,7 +238,8 @@ export class SagaRun {
     const { id, shape, compensatedBy, executions, effects, latestToken, savedBy, isFixed } = this.#saga
     if (this.#token >= compensatedBy)
       program.violated('no effect follows its compensation', `it begins ${name} of ${id} (${shape})`)
-    this.#mustBeRecent(name, Math.min(this.#saga.compensatedMs, this.#replacedMs))
+    this.#mustBeUnaware(name, compensatedBy)
+    if (!this.#isChild) this.#mustBeUnaware(name, latestToken)
     if (compensatedBy !== Number.POSITIVE_INFINITY) this.#saga.hasOutdatedEffect = true
     if (this.#token >= (savedBy.get(name) ?? Number.POSITIVE_INFINITY))
       program.violated('a saved step never runs again', `it runs ${name} of ${id} again`)

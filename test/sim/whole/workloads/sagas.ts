@@ -33,6 +33,7 @@ export class Sagas implements Workload {
 
   start(program: Program): void {
     const version = program.release
+    program.watchNode()
     const sagaOf = (id: string) => this.#sagas.get(id) as Tracked
     program.work('sagas', (job, context) => new SagaRun(program, sagaOf(job.id), job, context).ofSaga(), {
       slots: 4,
@@ -47,11 +48,7 @@ export class Sagas implements Workload {
       (job, context) => new SagaRun(program, sagaOf(job.data.saga), job, context).ofChild(job.data.call),
       { slots: 4, version },
     )
-    program.work<{ id: string }>(
-      'compensations',
-      ({ data, token }) => compensate(sagaOf(data.id), token, program.nowMs),
-      {},
-    )
+    program.work<{ id: string }>('compensations', ({ data, token }) => compensate(sagaOf(data.id), token), {})
     program.repeat('adds sagas', 7000, () => this.#add(program))
   }
 
