@@ -95,6 +95,21 @@ async function writeSegment({ apiUrl }: SidecarProcess): Promise<void> {
   for (const answer of answers) assert.equal(answer.status, 200, await answer.text())
 }
 
+/** A compaction right after `fill` can free all the room that the node ever needs. Its disk is then filled again. */
+async function fillUntilNoticed(id: string, { acknowledged, failures }: Workload): Promise<void> {
+  let filledAt = acknowledged.length
+  await until(`${id} to say that its disk is full`, async () => {
+    const status = await cluster.status(id)
+    if (status?.disk.isFull === false && acknowledged.length > filledAt + 5 * Number(small.SNAPSHOT_THRESHOLD)) {
+      await diskOf(id).fill()
+      filledAt = acknowledged.length
+    }
+    return status?.disk.isFull
+  }).catch((cause) => {
+    throw new Error(`${acknowledged.length} writes have succeeded, and these have failed: ${[...failures]}`, { cause })
+  })
+}
+
 /** Asserts that each write was applied once, and that every node has it. */
 async function assertKept(acknowledged: readonly Acknowledged[]): Promise<void> {
   assert(acknowledged.length > 0)
@@ -210,8 +225,8 @@ test('three nodes, each with its own disk', { skip }, async (t) => {
       const workload = new Workload(cluster, 'all-full').start()
       await workload.acknowledges(20)
       await Promise.all([...disks.values()].map((disk) => disk.fill()))
+      for (const { id } of cluster.sidecars) await fillUntilNoticed(id, workload)
       for (const { id } of cluster.sidecars) {
-        await statusThat('says that its disk is full', id, ({ disk }) => disk.isFull)
         const refused = new Workload(cluster, `refused-${id}`)
         await until(`${id} to refuse a proposal`, async () => {
           await refused.write(id)
