@@ -2,6 +2,7 @@
 // majority can, reports the problem, and keeps every acknowledged write exactly once.
 
 import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
 import { open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -101,13 +102,25 @@ async function fillUntilNoticed(id: string, { acknowledged, failures }: Workload
   await until(`${id} to say that its disk is full`, async () => {
     const status = await cluster.status(id)
     if (status?.disk.isFull === false && acknowledged.length > filledAt + 5 * Number(small.SNAPSHOT_THRESHOLD)) {
-      await diskOf(id).fill()
-      filledAt = acknowledged.length
+      if (await fillBesideReserve(id)) filledAt = acknowledged.length
     }
     return status?.disk.isFull
   }).catch((cause) => {
     throw new Error(`${acknowledged.length} writes have succeeded, and these have failed: ${[...failures]}`, { cause })
   })
+}
+
+/** Fills the disk only while the node has its reserve. Taking that room too would stall it, as in another test. */
+async function fillBesideReserve(id: string): Promise<boolean> {
+  const { child } = cluster.get(id)
+  child?.kill('SIGSTOP')
+  try {
+    const hasReserve = existsSync(join(diskOf(id).path, 'data/reserve'))
+    if (hasReserve) await diskOf(id).fill()
+    return hasReserve
+  } finally {
+    child?.kill('SIGCONT')
+  }
 }
 
 /** Asserts that each write was applied once, and that every node has it. */
