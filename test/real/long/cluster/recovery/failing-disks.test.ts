@@ -96,12 +96,12 @@ async function writeSegment({ apiUrl }: SidecarProcess): Promise<void> {
   for (const answer of answers) assert.equal(answer.status, 200, await answer.text())
 }
 
-/** A compaction right after `fill` can free all the room that the node ever needs. Its disk is then filled again. */
+/** A compaction, or ext4 itself, can free blocks right after `fill`. The disk is then filled again. */
 async function fillUntilNoticed(id: string, { acknowledged, failures }: Workload): Promise<void> {
   let filledAt = acknowledged.length
   await until(`${id} to say that its disk is full`, async () => {
     const status = await cluster.status(id)
-    if (status?.disk.isFull === false && acknowledged.length > filledAt + 5 * Number(small.SNAPSHOT_THRESHOLD)) {
+    if (status?.disk.isFull === false && acknowledged.length > filledAt + Number(small.SNAPSHOT_THRESHOLD)) {
       if (await fillBesideReserve(id)) filledAt = acknowledged.length
     }
     return status?.disk.isFull
