@@ -49,7 +49,7 @@ async function holdFile(path: string): Promise<HeldFile | null> {
 /**
  * Whether it is certain that no process has this file open otherwise. For example, rsync may still be copying an old
  * backup. Linux grants a write lease only on a file that is open once. Node.js cannot ask for a lease, so Perl does,
- * which every Debian and Ubuntu has. /proc is no alternative, because it hides the files of other users.
+ * as Debian and Ubuntu always include it. A search of /proc would miss the open files of other users.
  */
 async function isOnlyDescriptor(descriptor: number): Promise<boolean> {
   const [setLease, writeLease, noLease] = [1024, 1, 2]
