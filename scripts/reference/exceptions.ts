@@ -30,7 +30,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
   'Reads and writes': [
     'Even on a healthy follower, the first local read after a pause can be a heartbeat old.',
     "With two or three voters, a follower can acknowledge a write before the leader knows that it is committed. The leader's status and local reads can then lack that write. A linearizable read may wait until a follower has saved a write in progress.",
-    'In such a cluster, reads can stop with the writes when no follower can save a write. That happens if the leader had noticed no fault before that write. It notices a silent follower within two heartbeats, but a full or hanging disk may show only at a write. So in an idle cluster, the faults can be any time apart. Sessions may then lose their locks.',
+    'In such a cluster, reads can stop with the writes when no follower can save a write. That happens if the leader had noticed no fault before that write. It notices a silent follower within two heartbeats, but a full or hanging disk may show only at a write. So in an idle cluster, even disks that fail hours apart can cause this. Sessions may then lose their locks.',
     'The cluster may forget a long result before its idempotency key. A retry then gets `result-unknown`.',
   ],
   Locks: [
