@@ -67,6 +67,25 @@ test('a log file that is cut at any byte, or has any byte changed, is refused by
   assert.match(await directory.refusal(cluster.at(40)), /truncated after entry/)
 })
 
+test('a time is refused if a damaged file may hold further entries of its last millisecond', async () => {
+  const [cluster, directory] = [new Cluster(), new Directory()]
+  await directory.backUp(cluster.through(10))
+  const { timestampMs: unixMs } = cluster.through(20).entries.at(-1) ?? assert.fail()
+  cluster.add({ timestampMs: unixMs })
+  await directory.save(cluster)
+  assert.equal((await directory.restore({ unixMs })).index, cluster.at(21))
+  const name = directory.logs[1] as string
+  await directory.write(name, directory.read(name).subarray(0, -1))
+  const refusal = new RegExp(`${name} is damaged.*--until ${cluster.at(20)}\\.`)
+  await assert.rejects(directory.restore({ unixMs }), refusal)
+  assert.equal((await directory.restore({ index: cluster.at(20) })).index, cluster.at(20))
+  assert.equal((await directory.restore({ unixMs: unixMs - 1 })).index, cluster.at(19))
+  // A later backup has that entry, but an older dump still needs the file.
+  await directory.backUp(cluster)
+  assert.equal((await directory.restore({ unixMs })).index, cluster.at(21))
+  await assert.rejects(directory.restore({ unixMs }, cluster.at(15)), refusal)
+})
+
 test('a missing file is a gap that no restore crosses, and a point before it uses the earlier backups', async () => {
   const { cluster, directory } = await filled()
   const [, early, , late, next] = directory.logs

@@ -70,7 +70,7 @@ export async function planFromDirectory(options: FromDirectory): Promise<Directo
     const later = [best, ...inSpan.slice(-1)].filter(({ index }) => index > start.index)
     const chain = await follow(options, { start, span, later })
     const wanted = point ?? { index: end.index }
-    if (comparePoint(chain.end, wanted) < 0) {
+    if (endsTooEarly(chain, wanted)) {
       const why = chain.problem ?? `the log ends at ${describeMoment(chain.end)}`
       const without =
         start === best ? '' : ` That is the way from ${start.path}, and ${best.path} needs no earlier file.`
@@ -163,6 +163,12 @@ function follow(
     return nextTurn()
   }
   return followLog({ disk, start, files: span?.files ?? [], later, onFile })
+}
+
+/** Entries can share a millisecond, so a chain that breaks at the wanted time may lack some of them. */
+function endsTooEarly({ end, problem }: Chain, point: Point): boolean {
+  const order = comparePoint(end, point)
+  return order < 0 || (order === 0 && 'unixMs' in point && problem !== null)
 }
 
 /** Throws if the directory has entries after this end. A log file or their cluster's backup is missing. */
