@@ -109,7 +109,7 @@ export function limitsPage(): string {
       ['Reads of one route that wait for their turn', number(maxWaitingReads)],
       [
         'Time in which a client reads nothing of an answer',
-        `${(patientTimeouts * readerTimeoutMs) / 60_000} minutes, or ${readerTimeoutMs / 1000} s for a stream and while unread answers keep other reads waiting. The node then closes the connection, but that of a session only if it keeps other reads waiting.`,
+        `${(patientTimeouts * readerTimeoutMs) / 60_000} minutes, or ${readerTimeoutMs / 1000} s for a stream and while unread answers keep other reads waiting. The node then closes the connection. A session stays open unless it keeps other reads waiting.`,
       ],
       ['Waits for the results of jobs', number(maxAwaited)],
       ['Writes that wait for their answer', setting('MAX_PENDING_PROPOSALS')],
