@@ -34,6 +34,8 @@ interface Lack {
 }
 
 export class StatusChecker {
+  /** The ids of the members that have had a lasting fault. */
+  readonly faulty = new Set<string>()
   /** The last time at which a call has failed, or work was late. */
   sufferedMs = 0
   /** Number of looks at which users had suffered for so long that a problem was required. */
@@ -111,14 +113,13 @@ export class StatusChecker {
 
   /**
    * One of the problems that the nodes show. Null when all say that all is well. The warning about a real gap stays for
-   * a day, so it does not count. listeners/inbox.ts checks that the gap had a cause.
+   * a day, so it does not count for a faulty member. listeners/inbox.ts checks that the gap had a cause.
    */
   get complaint(): string | null {
     const isTrueGap = (reporter: string, name: string, what: string) => {
       const named = /^The listener of (\S+)/.exec(what)?.[1] ?? reporter
-      return (
-        name === 'listener-missed' && this.#site.members.some(({ id, listener }) => id === named && listener?.hasMissed)
-      )
+      const hasMissed = this.#site.members.some(({ id, listener }) => id === named && listener?.hasMissed)
+      return name === 'listener-missed' && hasMissed && this.faulty.has(named)
     }
     const [first] = this.#statuses().flatMap(({ id, problems }) =>
       problems

@@ -115,6 +115,7 @@ class History {
       const [other = leader] = random.shuffled(site.members.filter((member) => member !== leader))
       for (const member of { leader: [leader], other: [other], all: site.members }[where]) {
         site.world.tell(member.id, `FAULT ${fault}`)
+        this.checker.faulty.add(member.id)
         lastingFaults[fault]({ site, workers: this.#workers, member, random })
       }
     }
