@@ -6,8 +6,8 @@ import type { EntryId, EntryTimes } from './entry.ts'
 import { type History, historyOfEntry } from './history.ts'
 
 /**
- * §7. The times are those of the last log entry when the snapshot was taken. So times never go back in a log that
- * begins after the snapshot.
+ * §7. The times are at least those of the last included entry, so times never go back in a log that begins after the
+ * snapshot. The timestamp is exactly that entry's, except before release 0.10 or cluster version 6.
  */
 export interface SnapshotMetadata extends EntryTimes {
   /** The last entry whose effect the state holds; the paper's lastIncludedIndex and lastIncludedTerm. */

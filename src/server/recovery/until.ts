@@ -146,7 +146,7 @@ async function candidatesOf({ disk, backups }: UntilOptions, log: OldLog): Promi
     const head = await readSnapshotHead(disk, path)
     if (head === null || !log.continues(head)) continue
     const { lastIncluded } = head.metadata
-    // Take the time of the backup's last entry from the log, because the backup may record that of a later entry.
+    // Take the time of the backup's last entry from the log, because an old backup may record that of a later entry.
     const { timestampMs, clusterTimeMs } = (await momentAt(log, lastIncluded.index)) ?? head.metadata
     candidates.push({ path, ...lastIncluded, timestampMs, clusterTimeMs })
   }

@@ -265,7 +265,7 @@ export class SnapshotTaker implements Duty {
     return this.#core.options.delivery === null || this.#hasState ? Number.POSITIVE_INFINITY : 1
   }
 
-  /** Metadata for a snapshot through this entry. Throws SnapshotError when no snapshot can be taken there. */
+  /** Metadata for a snapshot through the store's last entry. Throws SnapshotError when none can be taken there. */
   #describe(index: number): SnapshotMetadata {
     const { log } = this.#core.raft
     const term = log.termAt(index)
@@ -276,7 +276,9 @@ export class SnapshotTaker implements Duty {
     if (term === null) throw refused('a snapshot from the leader has replaced this entry')
     if (this.#unsaved !== null) throw refused(`${this.#unsaved} is not on disk yet. Try again`)
     const history = log.historyThrough(index)
-    return { lastIncluded: { index, term }, ...log.lastTimes, configuration: log.configurationAt(index), history }
+    // A restore takes this timestamp as the time up to which a backup is complete, so it must not be a later entry's.
+    const times = { ...log.lastTimes, timestampMs: this.#core.store.now.timestampMs || log.lastTimes.timestampMs }
+    return { lastIncluded: { index, term }, ...times, configuration: log.configurationAt(index), history }
   }
 
   /** Names what must still be saved before a snapshot may begin. Null when nothing is missing. */

@@ -8,7 +8,7 @@ import { readSnapshotHead } from '../../storage/snapshots/stored-snapshot.ts'
 import type { Moment } from '../plan.ts'
 import { type LogFile, logFileNamed } from './log-file.ts'
 
-/** The times are those of the last entry or a later one. */
+/** The times are those of the backup's SnapshotMetadata. */
 export interface ListedBackup extends Moment {
   readonly path: string
   /** Backups sort by this text, oldest first. */

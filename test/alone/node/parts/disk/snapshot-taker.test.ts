@@ -580,3 +580,17 @@ test('a snapshot that fails for a large log is a problem, and is repeated after 
   await grow(b, thresholdBytes / 20)
   assert.equal(b.asked, 3)
 })
+
+for (const [version, wanted, whose] of [
+  [newestVersion, 40, 'its own last entry, although the log has a later one'],
+  [5, threshold, "the log's last entry, because the store keeps none"],
+] as const)
+  test(`at cluster version ${version}, a backup has the timestamp of ${whose}`, async () => {
+    const b = new Bench()
+    b.change({ op: 'version', version })
+    b.store.apply(entry({ term: 1, index: 2, timestampMs: 40, clusterTimeMs: 2 }))
+    await b.taker.take({ isBackup: true })
+    const stored = await b.storage.openSnapshot()
+    await stored?.close()
+    assert.equal(stored?.metadata.timestampMs, wanted)
+  })
