@@ -64,7 +64,7 @@ export class Reporter implements Duty {
     const isSettled = isManaged && (role === 'standby' || role === 'learner')
     const everyMs = isSettled ? options.raft.electionTimeoutMaxMs : tellEveryMs
     const ofRole = `${raft.role.name === 'leader'} ${isLeaving} ${hasAnnouncedStop} ${isSettled && this.#status.fetchingNews}`
-    const news = `${ofRole} ${this.#status.instanceNews}`
+    const news = `${ofRole} ${this.#status.instanceNews(nowMs)}`
     if (news === this.#told.news && nowMs - this.#told.atMs < everyMs) return
     this.#told = { atMs: nowMs, news }
     const { configuration } = raft.log.configuration

@@ -232,9 +232,12 @@ export class Status implements Duty {
    * A text that changes with the application's status, and when a snapshot begins or ends. When the text changes, this
    * node sends its status report immediately.
    */
-  get instanceNews(): string {
-    const { instances, snapshotTaker } = this.#neighbours
-    return this.#core.brokenParts.run('report', () => `${instances.news} ${snapshotTaker.turn?.isTaking}`, 'news') ?? ''
+  instanceNews(nowMs: number): string {
+    const { instances, snapshotTaker, lags } = this.#neighbours
+    const { delivery } = this.#core.options
+    const isCatchingUp = delivery !== null && lags.ofApplication(delivery.appliedIndex, nowMs) === null
+    const news = () => `${instances.news} ${isCatchingUp} ${snapshotTaker.turn?.isTaking}`
+    return this.#core.brokenParts.run('report', news, 'news') ?? ''
   }
 
   /**

@@ -60,7 +60,8 @@ export function applicationProblems(
   }
   // Without a leader, the state of an application that has applied everything also grows old.
   if (lagMs === null || (lagMs >= maxLagMs && appliedIndex < commitIndex)) {
-    const age = lagMs === null ? 'has not caught up since this node started' : 'is slow and does not keep up'
+    const node = url === null ? 'its node' : 'this node'
+    const age = lagMs === null ? `has not caught up since ${node} started` : 'is slow and does not keep up'
     const what = `${whose} ${age}. It has applied everything through index ${appliedIndex}.`
     problems.push({ ...warning('application-behind', what, check, ['caught-up']), ageMs: lagMs ?? 0 })
   }

@@ -231,10 +231,10 @@ function reported(
     application === null
       ? []
       : applicationProblems(`The application of ${id}`, application, { commitIndex, url: null, waitingProposals: 0 })
-  // Leave out `application-incomplete`, which the member shows itself. Also leave out the lag of an application that
-  // has just started, because it soon catches up.
-  const shown = ofApplication.filter(({ name, ageMs }) => {
-    return name !== 'application-incomplete' && (name !== 'application-behind' || ageMs > 0)
+  // Leave out `application-incomplete`, which the member shows itself. Also leave out that the application has not
+  // caught up since its start, if an earlier problem in the list says why.
+  const shown = ofApplication.filter(({ name, ageMs }, at) => {
+    return name !== 'application-incomplete' && (name !== 'application-behind' || ageMs > 0 || at === 0)
   })
   const next = `On the machine of ${id}, run \`raft-sidecar why\`.`
   return [

@@ -447,6 +447,17 @@ const cases: readonly Case[] = [
     isCritical: true,
   },
   {
+    when: 'the application of another member has not caught up since the start',
+    change: {
+      members: [
+        member('n1'),
+        member('n2'),
+        member('n3', { report: report({ application: { ...application, lagMs: null } }) }),
+      ],
+    },
+    says: `The application of n3 has not caught up since its node started. It has applied everything through index 41. ${whyThere}`,
+  },
+  {
     when: 'the application of another member hangs',
     change: {
       members: [

@@ -39,6 +39,20 @@ test('a node reports to a peer as soon as it is connected', async () => {
   )
 })
 
+test('a node reports as soon as its application has caught up, so that its peers end their warning', async () => {
+  const kit = await leader()
+  const reportedLagMs = () => kit.sent('MemberReport').at(-1)?.report.application?.lagMs
+  kit.delivery.appliedIndex = 0
+  kit.delivery.events?.rewound(0)
+  await kit.advance(200)
+  kit.forget()
+  while (reportedLagMs() === undefined) await kit.advance(tickMs)
+  assert.equal(reportedLagMs(), null)
+  kit.delivery.appliedIndex = kit.lastIndex
+  await kit.advance(2 * tickMs)
+  assert.equal(typeof reportedLagMs(), 'number')
+})
+
 test('a member is unknown until it has reported, and while it is not reachable', async () => {
   const kit = await follower()
   const reported = () => kit.node.status().members.map(({ report }) => report?.version ?? null)
