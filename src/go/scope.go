@@ -112,6 +112,8 @@ type steps struct {
 	warning           *time.Timer
 	progress          *progress
 	hasProgressFailed atomic.Bool
+	// hasWorkEnded is set when the handler and its steps have ended. The progress may not be written yet.
+	hasWorkEnded atomic.Bool
 }
 
 // scopeOf returns the workflow state that the context carries, or nil if the context is not from a job's handler.
@@ -290,6 +292,7 @@ func (s *scope) closeAttempt(err error) *outcome {
 	}
 	suspension, progress := steps.suspension, steps.progress
 	steps.mutex.Unlock()
+	steps.hasWorkEnded.Store(true)
 	if progress != nil {
 		progress.close()
 	}

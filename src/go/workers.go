@@ -120,7 +120,7 @@ func (ws *workers) cancelled(key attemptKey, why string) {
 	ws.session.notify()
 	time.AfterFunc(hangsAfter, func() {
 		ws.session.mutex.Lock()
-		hangs := a.worker != nil && a.worker.running[a]
+		hangs := a.worker != nil && a.worker.running[a] && !a.steps.hasWorkEnded.Load()
 		ws.session.mutex.Unlock()
 		// The cluster sees only that the worker offers fewer slots, so nothing else can name the cause.
 		if hangs {

@@ -126,6 +126,11 @@ export class RunningAttempt implements JobContext {
     return (...branches) => handled(this.#ownWorkflow().together(branches)) as Promise<never>
   }
 
+  /** Whether the application's code has ended, so that the attempt waits only for the cluster. */
+  get hasWorkEnded(): boolean {
+    return this.#workflow?.hasEnded ?? this.#hasReturned
+  }
+
   /** Aborts the handler's signal with this reason. */
   abort(reason: SidecarError): void {
     this.#abort ??= new AbortController()

@@ -141,6 +141,7 @@ export class Workers {
         const reason = ownError(`job-${job.reason}`, `The job ${endWords[job.reason]}`)
         drop(attempt, 'cancelled', reason)
         inBackgroundAfter(hangsAfterMs, () => {
+          if (attempt.hasWorkEnded) return
           // The cluster sees only that the worker offers fewer slots, so nothing else can name the cause.
           const message = `${reason.message}, but its handler has not returned, and keeps its slot: end it when \`signal\` aborts`
           const worker = this.#all().find(({ running }) => running.has(attempt))

@@ -70,6 +70,8 @@ class Attempt:
         self.worker_version: int | None = None
         """The worker's workflow version, or None. Only a worker with a version pauses jobs whose steps do not fit."""
         self.has_returned = False
+        self.has_work_ended = False
+        """Whether the handler and its steps have ended. The progress may not be written yet."""
         self.mark: object | None = None
         """The object that marks asyncio tasks as belonging to this handler."""
         self.trace: Trace | None = None

@@ -498,6 +498,7 @@ class Steps:
         if self._in_progress:
             await within(math.inf, self._idle)
         self.ending.close()
+        self._attempt.has_work_ended = True
         if self._progress is not None:
             await self._progress.close()
 

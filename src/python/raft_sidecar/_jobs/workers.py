@@ -152,7 +152,7 @@ class Workers:
 
     def _report_hang(self, attempt: Attempt, reason: SidecarError) -> None:
         """The cluster sees only that the worker offers fewer slots, so nothing else can name the cause."""
-        if any(attempt in worker.running for worker in self.all()):
+        if not attempt.has_work_ended and any(attempt in worker.running for worker in self.all()):
             message = (
                 f"{reason}, but its handler has not returned, and keeps its slot: end it when job.cancelled is set"
             )

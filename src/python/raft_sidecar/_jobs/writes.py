@@ -27,6 +27,7 @@ class Owner(Protocol):
     transactions: Transactions
     reason: SidecarError | None
     has_returned: bool
+    has_work_ended: bool
     mark: object | None
     warned: set[str]
     version: int

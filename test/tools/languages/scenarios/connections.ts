@@ -35,6 +35,21 @@ export const connections: Scenarios = {
     await assert.rejects(s.add('b'), { code: 'unauthorized', message: /option `token`/ })
   },
 
+  async 'a worker blames a handler that hangs, but not one whose progress gets no answer'(s) {
+    const proxy = await NodeProxy.withDriver(s)
+    const { worker, attempt } = await s.running({}, { slots: 2 })
+    await s.add('hangs', { attempts: 1 })
+    await worker.next()
+    proxy.silences = /^POST \/v1\/transactions/
+    // The second value waits for the write of the first, so the attempt stays for two timeouts.
+    for (const value of [1, 2]) await attempt.call('progress', { value })
+    attempt.end('return')
+    await s.ask(`jobs/${s.name}/a`, 'DELETE')
+    await s.queue('configure', { settings: { maxRun: 1 } })
+    const blame = await until(() => s.driver.reports.find((text) => text.includes('its handler has not returned')))
+    assert.match(blame, /has run longer than/)
+  },
+
   async 'a client forgets a queue whose last worker has stopped, and can work for it again'(s) {
     const proxy = await NodeProxy.withDriver(s)
     const { attempt } = await s.running()

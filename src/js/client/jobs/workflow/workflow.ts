@@ -130,6 +130,11 @@ export class Workflow {
     return this.#work?.changes
   }
 
+  /** Whether the handler and its steps have ended. The last write of the progress may still be on its way. */
+  get hasEnded(): boolean {
+    return this.#ignored === null
+  }
+
   /** Whether the job cannot continue because the work of a step has made an invalid call, such as a wait. */
   get hasSpoiledWork(): boolean {
     return this.#handler.holdError !== undefined
