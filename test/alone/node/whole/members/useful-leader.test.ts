@@ -60,6 +60,19 @@ test('neither does such a command when the application of the leader was already
   assert.deepEqual(successors(kit), [])
 })
 
+// One node then serves no writes. Otherwise every request that is routed to the leader would fail.
+test('a leader whose application fails hands over even if the other two voters do not reach each other', async () => {
+  const kit = await leader()
+  kit.delivery.blocked = broken
+  const working = { ...application, appliedIndex: kit.lastIndex }
+  for (let second = 0; second < 4; second++) {
+    await kit.receive(memberReport('n2', { application: working, unreached: [{ id: 'n3', refusal: null }] }))
+    await kit.receive(memberReport('n3', { application: working, unreached: [{ id: 'n2', refusal: null }] }))
+    await kit.advanceAnswered(1000, 'n2', 'n3')
+  }
+  assert.equal(successors(kit).length, 1)
+})
+
 test('an application that recovers within 3 s keeps its leader', async () => {
   const kit = await leader()
   kit.delivery.appliedIndex = kit.lastIndex
