@@ -39,9 +39,13 @@ test('nodes restart without a name server, and one that knows no address names t
   await cluster.kill('n1', 'SIGTERM')
   rmSync(join(cluster.get('n1').dataDir, 'host-names'))
   cluster.start('n1')
-  const advice = async () => (await cluster.status('n1'))?.problems[0]?.next ?? ''
-  await until('the cause', async () => (await advice()).includes('does not resolve'))
-  assert.match(await advice(), /^On n1, n2\.test does not resolve \(EAI_AGAIN\)\. .*name server/)
+  // n2 can still dial n1. So until n2 gives up its leadership, n1's first problem may be that it is catching up.
+  await until('n2 to have no leader', async () => (await cluster.status('n2'))?.leader === null)
+  const advice = await until('the cause', async () => {
+    const next = (await cluster.status('n1'))?.problems[0]?.next
+    return next?.includes('does not resolve') && next
+  })
+  assert.match(advice, /^On n1, n2\.test does not resolve \(EAI_AGAIN\)\. .*name server/)
   rmSync(path('outage'))
   await cluster.serve()
   assert.doesNotMatch(JSON.stringify(await cluster.status('n1')), /does not resolve/)
