@@ -130,7 +130,7 @@ export const excusedOutcomes = {
     guarantees: ['It may not start while two machines have the same `NODE_ID`.'],
   },
   'leader out of reach': {
-    files: ['nemesis.ts', 'progress.ts', 'simulation.ts'],
+    files: ['progress.ts', 'simulation.ts'],
     what: 'A voter of such a majority need not answer while a fault lies between it and the leader.',
     guarantees: ['A node serves writes and linearizable reads only while it reaches the leader.'],
   },

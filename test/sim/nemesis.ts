@@ -183,21 +183,7 @@ export class Nemesis {
       .map(voterIds)
       .some((ids) => quorum(ids.length) <= 2 && ids.includes(bridge.id) && away.some((id) => ids.includes(id)))
     if (mayLead) this.behindBridge = core.filter((member) => member !== bridge)
-    else for (const member of running) if (away.includes(member.id)) this.#reconnectIfPromotedToLead(member, core)
     return mayLead ? [bridge] : core
-  }
-
-  /** A standby beyond the bridge may become a voter, and then get the leadership from the bridge. */
-  #reconnectIfPromotedToLead(member: Member, core: readonly Member[]): void {
-    if (this.#invariants.possibleConfigurations.some((each) => voterIds(each).includes(member.id))) return
-    let isCutOff = true
-    this.#site.watchers.push({
-      committed: () => {
-        if (!isCutOff || this.#site.leader !== member || !this.#world.excuse('leader out of reach')) return
-        isCutOff = false
-        this.#bringBack(member, core)
-      },
-    })
   }
 
   /** Adds able members until every configuration that may be in force has a quorum. Null when there are too few. */
