@@ -240,3 +240,34 @@ test('a node that is cut off from the majority does not call its backup confirme
     scene.result(alone.requestSnapshot(true).then(() => true))
     assert.ok(scene.result(alone.node?.openBackup()).unconfirmedAfter)
   }))
+
+// Seed 438704358: a voter served nothing for as long as its link to the leader was broken.
+for (const isReset of [false, true]) {
+  test(`leadership moves once when the leader's link to a voter ${isReset ? 'closes' : 'falls silent'}`, () =>
+    Scene.play(calmProfile(3), (scene) => {
+      const leader = scene.untilManaged()
+      const [bridge, cutOff] = scene.members.filter((member) => member !== leader)
+      assert.ok(bridge && cutOff)
+      const term = leader.node?.currentTerm ?? assert.fail()
+      scene.network.block(leader.id, cutOff.id, true)
+      scene.network.block(cutOff.id, leader.id, true)
+      if (isReset) scene.network.reset(leader.id, cutOff.id)
+      scene.until('the third voter leads', () => scene.leader === bridge)
+      scene.run(90_000)
+      for (const member of scene.members) assert.ok(scene.result(scene.write(member)), member.id)
+      assert.equal(bridge.node?.currentTerm, term + 1)
+    }))
+}
+
+test('a voter that falls silent for all others moves no leadership', () =>
+  Scene.play(calmProfile(3), (scene) => {
+    const leader = scene.untilManaged()
+    const silent = scene.members.find((member) => member !== leader) ?? assert.fail()
+    const term = leader.node?.currentTerm
+    // Its last report to the third voter says that it has no leader.
+    scene.network.block(leader.id, silent.id, true)
+    scene.run(5000)
+    for (const { id } of scene.members) scene.network.block(silent.id, id, true)
+    scene.run(40_000)
+    assert.equal(scene.leader?.node?.currentTerm, term)
+  }))

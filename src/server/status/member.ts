@@ -76,6 +76,9 @@ export const MemberReport = Type.Object({
       'The members that it needs and does not reach, and for a leader with members that do not vote also those that it does not hear; missing in version 0.4',
     ),
   ),
+  leaderless: Type.Optional(
+    arrayOf(Type.String(), 'Voters that have no leader; only from a follower that reaches all voters'),
+  ),
   otherCluster: Type.Optional(nullable(FoundCluster, 'A node of another cluster that it has found')),
   sharedNames: Type.Optional(
     arrayOf(

@@ -1,6 +1,7 @@
 // Transfers leadership when the leader's application fails and another node's application works. Otherwise the leader's
 // clients would get no results. A command that every application rejects causes no transfer, because the next leader
-// must have applied that command. Leadership also leaves a failing zone, before the leader fails with it.
+// must have applied that command. Leadership leaves a failing zone, before the leader fails with it. It also
+// leaves a node that cannot reach a voter, if another voter reaches them all.
 
 import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
@@ -17,10 +18,12 @@ type Uses = CoreWith<'enqueue' | 'gate' | 'members' | 'raft' | 'store' | 'voters
  * How long a zone may fail before leadership leaves it. A joint restart or a leadership transfer ends within this time.
  */
 const patienceMs = 3000
+/** The same for a broken link. A voter that has just started connects to the leader within this time. */
+const linkPatienceMs = 15_000
 /** Minimum time between two handovers by one node, because a command may harm one application after another. */
 const restMs = 60_000
 
-/** Background work of the leader, which transfers leadership when the leader's application or zone fails. */
+/** Background work of the leader, which transfers leadership when the leader's application, zone or link fails. */
 export class UsefulLeader implements Duty {
   readonly runsOn = 'leader'
   readonly #core: Uses
@@ -28,10 +31,16 @@ export class UsefulLeader implements Duty {
   readonly #application: ApplicationWatch
   /** Since when the zone of this node is failing. */
   #zoneFailsSinceMs: number | null = null
+  /** Since when this node cannot reach a voter that another voter reaches. */
+  #linkFailsSinceMs: number | null = null
   /** Term in which this node leads. */
   #term = 0
-  /** When this node last tried to transfer leadership because of its application, and because of its zone. */
-  readonly #triedMs = { application: Number.NEGATIVE_INFINITY, zone: Number.NEGATIVE_INFINITY }
+  /** When this node last tried to transfer leadership for each cause. */
+  readonly #triedMs = {
+    application: Number.NEGATIVE_INFINITY,
+    zone: Number.NEGATIVE_INFINITY,
+    link: Number.NEGATIVE_INFINITY,
+  }
 
   constructor(core: Uses, reports: MemberReports, application: ApplicationWatch) {
     this.#core = core
@@ -44,15 +53,17 @@ export class UsefulLeader implements Duty {
     return this.#application.isFailing || this.#zoneFailsSinceMs !== null ? nowMs : never
   }
 
-  /** Transfers leadership if this node's application or zone has failed for too long, and a better voter exists. */
+  /** Transfers leadership if this node's application, zone or link has failed too long, and a better voter exists. */
   tick(nowMs: number): void {
     const { raft, options } = this.#core
     if (this.#term !== raft.currentTerm) {
       this.#term = raft.currentTerm
       this.#zoneFailsSinceMs = null
+      this.#linkFailsSinceMs = null
       this.#application.reset()
     }
     const trouble = this.#application.look(nowMs)
+    if (this.#leaveBrokenLink(nowMs)) return
     this.#zoneFailsSinceMs = this.#isFailing(options.zone) ? (this.#zoneFailsSinceMs ?? nowMs) : null
     if (trouble === null && nowMs - (this.#zoneFailsSinceMs ?? nowMs) < patienceMs) return
     const cause = trouble === null ? 'zone' : 'application'
@@ -72,6 +83,36 @@ export class UsefulLeader implements Duty {
   /** The best voter for a planned transfer. Null when no voter has an application that works. */
   successor(): NodeId | null {
     return this.#currentSuccessor(0) ?? this.#successors(0)[0] ?? null
+  }
+
+  /**
+   * A voter that the leader cannot reach serves no writes, and no election ends that while the leader has a majority.
+   * So this hands over to a voter that reaches all voters. Returns whether it did.
+   */
+  #leaveBrokenLink(nowMs: number): boolean {
+    const { voters, options } = this.#core
+    const bridges = voters.filter((id) => this.#isBridge(id, nowMs))
+    this.#linkFailsSinceMs = bridges.length > 0 ? (this.#linkFailsSinceMs ?? nowMs) : null
+    if (nowMs - (this.#linkFailsSinceMs ?? nowMs) < linkPatienceMs || nowMs - this.#triedMs.link < restMs) return false
+    const to = this.#successors(0).find((id) => {
+      const report = this.#reports.of(id)
+      return bridges.includes(id) && this.#isCurrent(id) && !report?.isLeaving && !this.#isFailing(report?.zone)
+    })
+    if (to === undefined) return false
+    this.#triedMs.link = nowMs
+    const reason = `${nodeName(options.id)} does not reach all voters, and ${nodeName(to)} does`
+    this.#core.enqueue({ type: 'transferLeadership', to, reason })
+    return true
+  }
+
+  /** Whether this member reaches all voters, including one that has no leader because this node cannot reach it. */
+  #isBridge(id: NodeId, nowMs: number): boolean {
+    const leaderless = this.#reports.of(id)?.leaderless
+    if (leaderless === undefined || !this.#reports.isLinked(id, nowMs)) return false
+    const { voters, options } = this.#core
+    return voters.some(
+      (voter) => voter !== options.id && leaderless.includes(nodeName(voter)) && !this.#reports.isLinked(voter, nowMs),
+    )
   }
 
   /** Returns the best voter whose application works, keeps up and has applied this index. Null if there is none. */

@@ -124,6 +124,11 @@ export class MemberReports {
     return this.hasToldSince(id, nowMs - this.#allowedSilenceMs(id))
   }
 
+  /** Whether this node and the member reach each other in both directions. */
+  isLinked(id: NodeId, nowMs: number): boolean {
+    return this.hasToldRecently(id, nowMs) && this.#core.peer(id)?.connected === true
+  }
+
   #allowedSilenceMs(id: NodeId): number {
     const { heartbeatIntervalMs, electionTimeoutMinMs, electionTimeoutMaxMs } = this.#core.options.raft
     // A member that fetches the log ticks and reports less often (wiring/ticks.ts).

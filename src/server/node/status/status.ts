@@ -315,6 +315,7 @@ export class Status implements Duty {
     )
     const unreached = [...missed, ...this.#justLost(nowMs)]
     const sharedNames = peers.flatMap(({ id, namesakeAt: address }) => (address ? [{ id: nodeName(id), address }] : []))
+    const leaderless = this.#leaderless(nowMs)
     const { source } = fetcher
     const listener = this.#neighbours.listeners.describe(nowMs)
     const { turn: snapshotTurn } = this.#neighbours.snapshotTaker
@@ -335,6 +336,7 @@ export class Status implements Duty {
       leaderAddress: peers.find(({ id }) => id === raft.leader)?.address ?? null,
       unreached: unreached.map(({ id, refusal }) => ({ id: nodeName(id), refusal })),
       otherCluster: rivals.found(nowMs),
+      ...(leaderless.length > 0 && { leaderless }),
       ...(sharedNames.length > 0 && { sharedNames }),
       ...(options.runtime !== undefined && { runtime: options.runtime }),
       ...(options.isPermanent && { isPermanent: true }),
@@ -354,6 +356,16 @@ export class Status implements Duty {
       ...(restarts !== null && { restarts }),
       ...(brokenParts.length > 0 && { brokenParts }),
     }
+  }
+
+  /** Returns the voters that have no leader, if this follower reaches all voters and so could lead them. */
+  #leaderless(nowMs: number): readonly string[] {
+    const { reports } = this.#neighbours
+    const { raft, voters } = this.#core
+    if (raft.leader === null || raft.leader === raft.id) return []
+    const others = voters.filter((id) => id !== raft.id)
+    const leaderless = others.filter((id) => id !== raft.leader && reports.of(id)?.leader === null)
+    return leaderless.length > 0 && others.every((id) => reports.isLinked(id, nowMs)) ? leaderless.map(nodeName) : []
   }
 
   /** Returns how far and how well commands are delivered to the application's webhooks. Null without webhooks. */

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ApplicationStatus } from '../../../../../src/server/node/contract.ts'
+import type { ApplicationStatus, MemberReport } from '../../../../../src/server/node/contract.ts'
 import { follower, leader, memberReport, type NodeKit, testTimings } from '../../../../tools/node/node-kit.ts'
 import { application, disk } from '../../../../tools/statuses.ts'
 
@@ -71,6 +71,76 @@ test('a leader whose application fails hands over even if the other two voters d
     await kit.advanceAnswered(1000, 'n2', 'n3')
   }
   assert.equal(successors(kit).length, 1)
+})
+
+/** Time passes while the leader hears nothing from n3, and n2 reports this every second. */
+async function passWithoutN3(kit: NodeKit, seconds: number, said: Partial<MemberReport> = {}) {
+  for (let second = 0; second < seconds; second++) {
+    kit.delivery.appliedIndex = kit.lastIndex
+    const working = { ...application, appliedIndex: kit.lastIndex }
+    await kit.receive(memberReport('n2', { application: working, leaderless: ['n3'], ...said }))
+    await kit.advanceAnswered(1000, 'n2')
+  }
+}
+
+test('a leader that does not reach a voter for 15 s hands over to one that does, at most once a minute', async () => {
+  const kit = await leader()
+  await passWithoutN3(kit, 14)
+  assert.deepEqual(successors(kit), [])
+  await passWithoutN3(kit, 6)
+  assert.deepEqual(new Set(successors(kit)), new Set(['n2']))
+  kit.forget()
+  await passWithoutN3(kit, 50)
+  assert.deepEqual(successors(kit), [])
+  await passWithoutN3(kit, 10)
+  assert.deepEqual(new Set(successors(kit)), new Set(['n2']))
+})
+
+const unfit: Readonly<Record<string, Partial<MemberReport>>> = {
+  'has a failing application': { application: { ...application, blocked: broken } },
+  'replays its application': { application: { ...application, appliedIndex: 0, lagMs: null } },
+  'is leaving': { isLeaving: true },
+}
+for (const [name, said] of Object.entries(unfit)) {
+  test(`a leader with a broken link waits while the voter that reaches all others ${name}`, async () => {
+    const kit = await leader()
+    await passWithoutN3(kit, 30, said)
+    assert.deepEqual(successors(kit), [])
+    await passWithoutN3(kit, 1)
+    assert.equal(successors(kit)[0], 'n2')
+  })
+}
+
+test('neither a stopped voter nor short breaks of a link move leadership', async () => {
+  const kit = await leader()
+  await passWithoutN3(kit, 10)
+  await passWithoutN3(kit, 30, { leaderless: [] })
+  await passWithoutN3(kit, 10)
+  assert.deepEqual(successors(kit), [])
+})
+
+for (const isConnected of [true, false]) {
+  test(`a leader that hears a leaderless voter ${isConnected ? 'stays if it can' : 'hands over if it cannot'} send to it`, async () => {
+    const kit = await leader()
+    if (!isConnected) kit.transport.connected.delete('n3')
+    for (let second = 0; second < 20; second++) {
+      await kit.receive(memberReport('n3', { leader: null }))
+      await passWithoutN3(kit, 1)
+    }
+    assert.equal(successors(kit)[0], isConnected ? undefined : 'n2')
+  })
+}
+
+test('a follower reports a voter without a leader only while it reaches all voters', async () => {
+  const kit = await follower()
+  const reported = () => kit.node.status().members.find(({ self }) => self)?.report?.leaderless
+  await kit.receive(memberReport('n2', { leader: 'n2' }))
+  await kit.receive(memberReport('n3', { leader: 'n2' }))
+  assert.equal(reported(), undefined)
+  await kit.receive(memberReport('n3', { leader: null }))
+  assert.deepEqual(reported(), ['n3'])
+  kit.transport.connected.delete('n3')
+  assert.equal(reported(), undefined)
 })
 
 test('an application that recovers within 3 s keeps its leader', async () => {
