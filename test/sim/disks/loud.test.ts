@@ -132,7 +132,9 @@ test('a follower finds its fork from a connected witness that does not stand for
     steps.scene.until('the leader refuses the witness', () => reports(witness.node, 'history-forked'))
     steps.scene.until('the witness stands back', () => witness.node?.status().role === 'follower')
     network.heal()
+    const term = lagging.node?.currentTerm
     steps.assertLoud('no boot', witness, [copied, lagging])
+    assert.equal(lagging.node?.currentTerm, term, 'the follower found the fork without becoming the leader')
   }))
 
 // Seed 55965940: the check took the election for decided, because the id of the candidate is not its name.
