@@ -17,7 +17,7 @@ export class Clients {
   readonly #written: number[] = Array(clients).fill(0)
   /** Number of requests that a sidecar has refused because of the application's token. */
   lockedOut = 0
-  /** Number of writes since the last report that a client with a deadline would have given up. */
+  /** Number of writes since the last report that took longer than a client would wait, or got no result. */
   failedWrites = 0
   #requests = 0
   #failures = new Map<string, number>()
@@ -80,9 +80,9 @@ export class Clients {
         const answer = await send(key)
         this.#requests += 1
         this.#longestMs = Math.max(this.#longestMs, performance.now() - startedMs)
-        if (typeof answer === 'number') {
-          if (performance.now() - startedMs > timeoutMs) this.failedWrites += 1
-          this.acknowledged.set(key, answer)
+        if (typeof answer !== 'string') {
+          if (!answer.hasResult || performance.now() - startedMs > timeoutMs) this.failedWrites += 1
+          this.acknowledged.set(key, answer.index)
           this.#written[client] = number
           break
         }
@@ -96,8 +96,14 @@ export class Clients {
   }
 }
 
-/** Returns the index of the write, or why the request failed. */
-async function send(key: string): Promise<number | string> {
+interface Applied {
+  readonly index: number
+  /** False after `result-unknown`, as when all nodes have crashed. No retry helps, but the write must not be lost. */
+  readonly hasResult: boolean
+}
+
+/** Returns the applied write, or why the request failed. */
+async function send(key: string): Promise<Applied | string> {
   try {
     const response = await fetch(url, {
       method: 'POST',
@@ -106,8 +112,10 @@ async function send(key: string): Promise<number | string> {
       signal: AbortSignal.timeout(timeoutMs),
     })
     const text = await response.text()
-    if (response.status === 200) return (JSON.parse(text) as { readonly index: number }).index
-    return `${response.status} ${/"code":"([^"]+)"/.exec(text)?.[1] ?? 'from HAProxy'}`
+    const code = /"code":"([^"]+)"/.exec(text)?.[1] ?? 'from HAProxy'
+    const hasResult = response.status === 200
+    const { index }: Partial<Applied> = hasResult || code === 'result-unknown' ? JSON.parse(text) : {}
+    return typeof index === 'number' ? { index, hasResult } : `${response.status} ${code}`
   } catch (error) {
     return error instanceof Error && error.name === 'TimeoutError' ? 'no answer in 10 s' : 'no connection'
   }
