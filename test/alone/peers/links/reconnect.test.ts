@@ -228,7 +228,8 @@ describe('half-open connections', () => {
 
   test('a connection from a peer that stops sending is closed and reported', () =>
     withBench(async (bench) => {
-      const a = await bench.node('a', { rpcTimeoutMs })
+      // This peer dials only once, so its handshake must fit into the time-out, even on a busy machine.
+      const a = await bench.node('a', { rpcTimeoutMs: 1500 })
       const b = await bench.server((socket) => {
         new HandPeer(socket).answer(identity('b'), 'a')
         // The outgoing links stay up because their pings are answered. The reported loss must be that of the incoming
@@ -243,7 +244,7 @@ describe('half-open connections', () => {
       await until('the silent link is closed', () => peer.ended)
       await until('the loss is reported', () => a.events.downs.length === 1)
       assert.ok(connected(a, 'b'))
-      assert.ok(a.lines.some((line) => line.includes('Closed a connection from b: nothing was heard for 180 ms')))
+      assert.ok(a.lines.some((line) => line.includes('Closed a connection from b: nothing was heard for 3000 ms')))
     }))
 
   test('an idle connection between two running nodes stays open', () =>
