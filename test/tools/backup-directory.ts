@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { basename, dirname } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { beginningAfter } from '../../src/server/founding/beginning.ts'
+import { beginningAfter } from '../../src/server/raft/beginning.ts'
 import type { Entry, EntryId } from '../../src/server/raft/entry.ts'
 import type { TermStart } from '../../src/server/raft/history.ts'
 import { saveLog } from '../../src/server/recovery/backups/save-log.ts'

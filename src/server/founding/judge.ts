@@ -2,8 +2,8 @@
 // this never founds a second cluster.
 
 import type { Founding, NodeAnswer } from '../peers/introductions/introduction.ts'
+import { agreedUnixMs, beginningAfter } from '../raft/beginning.ts'
 import type { EntryId } from '../raft/entry.ts'
-import { agreedUnixMs, beginningAfter } from './beginning.ts'
 
 export interface EmptyNode {
   readonly name: string

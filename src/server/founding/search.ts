@@ -6,10 +6,10 @@ import { messageOf } from '../base/errors.ts'
 import { Sleeper } from '../base/sleeper.ts'
 import { type Address, formatAddress, parseAddress } from '../config/address.ts'
 import type { Founding, Introduction, NodeAnswer, WaitingNode } from '../peers/introductions/introduction.ts'
+import { spread } from '../raft/beginning.ts'
 import type { Configuration } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import { foundingDigest } from '../storage/founding-digest.ts'
-import { spread } from './beginning.ts'
 import { type Decision, type EmptyNode, type FoundingObstacle, type Heard, judge } from './judge.ts'
 
 export interface SearchOptions {

@@ -2,7 +2,7 @@
 // that fencing tokens keep rising even if the clock has gone back.
 
 import { FatalError, hasCode } from '../base/errors.ts'
-import { latestOf } from '../founding/beginning.ts'
+import { latestOf } from '../raft/beginning.ts'
 import type { EntryId } from '../raft/entry.ts'
 import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
 import { findLog, readLog } from '../storage/log/recover-log.ts'

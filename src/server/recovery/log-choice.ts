@@ -2,7 +2,7 @@
 // an `old-…` subdirectory with replaced files.
 
 import { FatalError } from '../base/errors.ts'
-import { beginningAfter } from '../founding/beginning.ts'
+import { beginningAfter } from '../raft/beginning.ts'
 import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
 import { logDirectoryFor } from './old-directories.ts'
 import { openOldLog } from './old-log.ts'

@@ -2,7 +2,7 @@
 // cluster with empty data directories.
 
 import { since } from '../../common/cluster-version.ts'
-import { beginningAfter, latestOf, spread } from '../founding/beginning.ts'
+import { beginningAfter, latestOf, spread } from '../raft/beginning.ts'
 import type { EntryId } from '../raft/entry.ts'
 import { encodeEntry } from '../storage/log/record.ts'
 import { encodeStoreCommand } from '../store/command.ts'

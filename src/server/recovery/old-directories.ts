@@ -1,7 +1,7 @@
 // A restore, a recovery or a reset keeps the files that it replaces in a subdirectory of the data directory, such as
 // `old-20300101T125900Z`. No node reads an old directory, and only the operator deletes one.
 
-import { timeOfBeginning } from '../founding/beginning.ts'
+import { timeOfBeginning } from '../raft/beginning.ts'
 import { DamageError } from '../storage/damage.ts'
 import { isOldDirectoryName, oldDirectoryPattern } from '../storage/directory/judge-directory.ts'
 import { type ReadOnlyDisk, unlessMissing } from '../storage/disk/disk.ts'

@@ -1,8 +1,8 @@
 // Decides from other nodes' answers whether `restore` or `recover` may begin a new cluster. It does no I/O, so that it
 // can be simulated.
 
-import { latestOf } from '../founding/beginning.ts'
 import type { Heard } from '../founding/judge.ts'
+import { latestOf } from '../raft/beginning.ts'
 import { nodeName } from '../raft/configuration.ts'
 import type { EntryId } from '../raft/entry.ts'
 

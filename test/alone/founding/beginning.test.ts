@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { beginningAfter, isEmptyBeginning, spread } from '../../../src/server/founding/beginning.ts'
+import { beginningAfter, isEmptyBeginning, spread } from '../../../src/server/raft/beginning.ts'
 
 const releaseMs = Date.UTC(2026, 11, 24)
 const yearMs = 365 * 24 * 60 * 60 * 1000

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { beginningAfter } from '../../../src/server/founding/beginning.ts'
 import { type EmptyNode, type Heard, judge } from '../../../src/server/founding/judge.ts'
 import type { WaitingNode } from '../../../src/server/peers/introductions/introduction.ts'
+import { beginningAfter } from '../../../src/server/raft/beginning.ts'
 
 const own: EmptyNode = { name: 'n1', incarnation: 'i1', membersDigest: 'm' }
 

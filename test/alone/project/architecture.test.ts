@@ -80,6 +80,11 @@ describe('the check reports', () => {
       "import type { Problem } from '../node/shared/problem.ts'",
       'status may not import node/shared/problem.ts',
     ],
+    [
+      'src/server/node/members/a.ts',
+      "import { x } from '../../founding/beginning.ts'",
+      'node may not import founding/beginning.ts',
+    ],
     ['src/server/node/a.ts', "import { x } from '../storage/log/log.ts'", 'node may not import storage/log/log.ts'],
     [
       'src/server/node/a.ts',

@@ -1,7 +1,7 @@
 // Waiting for a restored cluster. Old members that start beside it elect no leader, because it may have acknowledged
 // writes. A cluster that has continued beside it never waits for it.
 
-import { timeOfBeginning } from '../../../src/server/founding/beginning.ts'
+import { timeOfBeginning } from '../../../src/server/raft/beginning.ts'
 import { nodeName } from '../../../src/server/raft/configuration.ts'
 import type { Owner, World } from '../world/world.ts'
 import { type Machine, todayMs } from './machine.ts'

@@ -1,7 +1,7 @@
 // Plans `cluster restore` and `cluster recover`. All other machines are emptied BEFORE the source gets its new data.
 // Before that one step no new cluster exists, and after it no old one. So the machines may reboot at any moment.
 
-import { latestOf } from '../../../server/founding/beginning.ts'
+import { latestOf } from '../../../server/raft/beginning.ts'
 import type { ClusterFile } from '../file.ts'
 import type { Sightings } from '../observe/report.ts'
 import { describeConsequences } from './losses.ts'

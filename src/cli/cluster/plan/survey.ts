@@ -1,6 +1,6 @@
 // Joins the file with the reports, and refuses machines on which no command may work.
 
-import { timeOfBeginning } from '../../../server/founding/beginning.ts'
+import { timeOfBeginning } from '../../../server/raft/beginning.ts'
 import type { EntryId } from '../../../server/raft/entry.ts'
 import type { ClusterFile, ListedMachine } from '../file.ts'
 import type { NodeData, RunningNode, ServiceReport, Sightings } from '../observe/report.ts'

@@ -10,7 +10,7 @@
 // ends the wait. A node that waits still votes: a candidate that does not wait may have the later entry that this node
 // lacks.
 
-import { timeOfBeginning } from '../../founding/beginning.ts'
+import { timeOfBeginning } from '../../raft/beginning.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { EntryId } from '../../raft/entry.ts'
 import type { Visited } from '../ports.ts'

@@ -3,7 +3,7 @@
 // because of a mistaken restore (later-restores.ts).
 
 import { since } from '../../../common/cluster-version.ts'
-import { timeOfBeginning } from '../../founding/beginning.ts'
+import { timeOfBeginning } from '../../raft/beginning.ts'
 import type { StoreCommand } from '../../store/command.ts'
 import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'

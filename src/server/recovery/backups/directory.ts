@@ -1,7 +1,7 @@
 // A backup directory as a restore sees it, judged by names and headers: its histories, how far each backup can be
 // continued, and which files reach further than that.
 
-import { latestOf } from '../../founding/beginning.ts'
+import { latestOf } from '../../raft/beginning.ts'
 import type { EntryId } from '../../raft/entry.ts'
 import type { ReadOnlyDisk } from '../../storage/disk/disk.ts'
 import type { Stamp } from '../plan.ts'

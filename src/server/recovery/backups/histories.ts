@@ -1,7 +1,7 @@
 // Tells the clusters in one backup directory apart. No file says why a cluster was founded, or which one the clients
 // have used. The files only show when each cluster wrote, and when it began: its first index follows from the clock.
 
-import { timeOfBeginning } from '../../founding/beginning.ts'
+import { timeOfBeginning } from '../../raft/beginning.ts'
 import type { ReadOnlyDisk } from '../../storage/disk/disk.ts'
 import { describeMoment, type Stamp } from '../plan.ts'
 import type { ListedBackup } from './listing.ts'

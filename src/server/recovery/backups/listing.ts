@@ -1,6 +1,6 @@
 // What a backup directory holds, judged by the names of its log files and the heads of its backups.
 
-import { isEmptyBeginning } from '../../founding/beginning.ts'
+import { isEmptyBeginning } from '../../raft/beginning.ts'
 import type { EntryId } from '../../raft/entry.ts'
 import type { History } from '../../raft/history.ts'
 import { type ReadOnlyDisk, unlessMissing } from '../../storage/disk/disk.ts'

@@ -2,7 +2,7 @@
 // Invariant: it reaches the point that was asked for, or the newest entry of the directory, or it refuses.
 
 import { exitCodes, FatalError } from '../../base/errors.ts'
-import { latestOf } from '../../founding/beginning.ts'
+import { latestOf } from '../../raft/beginning.ts'
 import type { ReadOnlyDisk } from '../../storage/disk/disk.ts'
 import { OpenSnapshot } from '../../storage/snapshots/stored-snapshot.ts'
 import { lastUnskipped } from '../../store/listeners.ts'

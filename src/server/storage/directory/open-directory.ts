@@ -2,7 +2,7 @@
 // file appears complete or not at all. So a directory without a metafile, whose log was never written, was not founded
 // yet. The log is changed only after everything has been checked.
 //
-// A cluster's log may begin at a high index (founding/beginning.ts). Each directory then begins with the same empty
+// A cluster's log may begin at a high index (raft/beginning.ts). Each directory then begins with the same empty
 // snapshot. The metafile counts the node's starts. It counts this one only after the checks, and never counts a process
 // that only reads or restores.
 

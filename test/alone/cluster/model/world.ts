@@ -1,7 +1,7 @@
 // How the nodes of the model found, join, elect and commit. Every leader must have all acknowledged writes.
 
 import assert from 'node:assert/strict'
-import { beginningAfter } from '../../../../src/server/founding/beginning.ts'
+import { beginningAfter } from '../../../../src/server/raft/beginning.ts'
 import { type Log, Machine } from './machine.ts'
 
 export class World {

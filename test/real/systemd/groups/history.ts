@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { until } from '../../../../scripts/harness/until.ts'
-import { beginningAfter } from '../../../../src/server/founding/beginning.ts'
+import { beginningAfter } from '../../../../src/server/raft/beginning.ts'
 import { appliedBy, type World } from '../world.ts'
 
 export interface Moment {

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { since } from '../../../../../../src/common/cluster-version.ts'
-import { beginningAfter, timeOfBeginning } from '../../../../../../src/server/founding/beginning.ts'
 import type { Visited } from '../../../../../../src/server/node/ports.ts'
 import { findProblems } from '../../../../../../src/server/node/status/diagnosis.ts'
+import { beginningAfter, timeOfBeginning } from '../../../../../../src/server/raft/beginning.ts'
 import { follower, type KitSetup, leader, memberReport, NodeKit } from '../../../../../tools/node/node-kit.ts'
 import { settings } from '../../../../../tools/statuses.ts'
 

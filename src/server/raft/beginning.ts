@@ -2,19 +2,19 @@
 // Applications, watches and log readers remember only an index. Because no index repeats, an index from an earlier
 // cluster is never mistaken for an entry of the new cluster.
 
-import type { EntryId } from '../raft/entry.ts'
+import type { EntryId } from './entry.ts'
 
-/** Release date of version 0.4. A clock that shows an earlier time is wrong. */
-const releaseMs = Date.UTC(2026, 11, 23)
+/** Release date of version 0.4, 23 December 2026. A clock that shows an earlier time is wrong. */
+const releaseMs = 1_797_984_000_000
 /** Rate at which a new cluster's first index grows with the clock. No cluster appends faster on average. */
 const entriesPerMs = 150
 /** The random part of a new cluster's first index equals this much time. */
 const spreadMs = 100
 /**
- * Latest time that a correct clock can show, because a cluster's first index must stay below 2^47, the limit of 0.4.
- * That index is 10 × 1.798e12 + 150 × (t − 1.798e12) at Unix time t in ms. It reaches 2^47 at the end of 2052.
+ * Latest time that a correct clock can show: 1 January 2052. A cluster's first index must stay below 2^47, the limit of
+ * 0.4. That index is 10 × 1.798e12 + 150 × (t − 1.798e12) at Unix time t in ms. It reaches 2^47 at the end of 2052.
  */
-const latestMs = Date.UTC(2052, 0)
+const latestMs = 2_587_680_000_000
 /**
  * Gap between an earlier cluster's last entry and a new log, used when a wrong clock has put that entry ahead of the
  * clock-based start. At 150 entries per ms, the index gap covers a week of writes.
