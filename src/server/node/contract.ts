@@ -340,7 +340,7 @@ export interface Node {
    * delivery. Resolves with the index through which their results are not compared any more.
    */
   accept(member: string | null, timeoutMs: number): Promise<number>
-  /** Asks all instances for the digests of their states at one position. */
+  /** Asks all instances for the digests of their states at one position. Asks again while a digest fails. */
   compareStates(timeoutMs: number): Promise<ComparedStates>
   /**
    * Returns each member's result for this command, from the voters and the instances that differ. Omits silent members.

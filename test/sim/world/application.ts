@@ -84,6 +84,8 @@ export class Application {
   hasWrongRules = false
   /** The flaw that it had at its last digest, or at the start of a later comparison. */
   digestedFlaw: Flaw | undefined
+  /** How many of its next digests fail. */
+  failingDigests = 0
   /** It cannot read a snapshot that holds a wrong state. */
   refusesFlaws = false
   /** While it is down, a web server answers every request with 404. */
@@ -267,6 +269,7 @@ export class Application {
     await this.#pause(owner)
     if (this.isDown || this.#random.chance(this.failureChance)) throw new Error('connection refused')
     if (this.#release === 0) throw new Error('no digest is offered')
+    if (this.failingDigests-- > 0) throw new Error('out of order')
     if (this.#flaw !== undefined) this.#invariants.instances.gaveWrongAnswer(this.#name)
     this.digestedFlaw = this.#flaw
     return { position: this.#position, digest: `${this.#release} ${this.#items.digest} ${this.#flaw}` }

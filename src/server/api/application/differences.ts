@@ -97,7 +97,8 @@ export function addDifferences(route: AddRoute, context: ApiContext): void {
       role: 'operator',
       tag: 'application',
       summary: 'Compare the states of all instances by their digests',
-      description: 'Different digests begin a finding, and equal digests end one.',
+      description:
+        'Different digests begin a finding, and equal digests end one. If a digest fails, the node repeats the comparison while the timeout allows.',
       query: WaitQuery,
       headers: ['raft-min-index'],
       answers: { 200: json('The digest of each instance', ComparisonResponse) },

@@ -21,6 +21,9 @@ interface Neighbours {
   readonly contacts: Contacts
 }
 
+/** Pause before a comparison is repeated. It doubles each time, because every digest costs all instances work. */
+const firstPauseMs = 500
+
 export class Inquiries {
   readonly #core: Uses
   readonly #neighbours: Neighbours
@@ -31,10 +34,28 @@ export class Inquiries {
     this.#neighbours = neighbours
   }
 
-  /** See Node.compareStates. */
+  /** See Node.compareStates. A repetition asks all instances again, because delivery has passed the earlier entry. */
   async compareStates(timeoutMs: number): Promise<ComparedStates> {
     const { instances, repairs } = this.#neighbours
     const leftMs = await repairs.begin('Cannot compare the instances', timeoutMs)
+    // An instance that is stopped from the beginning is reported at once.
+    const expected = instances
+      .all(this.#core.options.clock.monotonicMs())
+      .flatMap(({ id, report, isRunning }) => (isRunning && report?.machine?.digest ? [nodeName(id)] : []))
+    const hasFailed = ({ outcome, instances }: ComparedStates) =>
+      outcome === 'incomplete' && instances.some(({ member, digest }) => digest === null && expected.includes(member))
+    let compared = await this.#compareOnce(leftMs)
+    for (let pauseMs = firstPauseMs; hasFailed(compared) && leftMs() > 2 * pauseMs; pauseMs *= 2) {
+      if (!(await repairs.pause(pauseMs))) break
+      const again = await this.#compareOnce(leftMs)
+      // The earlier comparison names the failure, which one that the timeout has cut short cannot.
+      if (leftMs() > 0 || !hasFailed(again)) compared = again
+    }
+    return compared
+  }
+
+  async #compareOnce(leftMs: () => number): Promise<ComparedStates> {
+    const { instances, repairs } = this.#neighbours
     // An instance with a finding should change on a replay, so its earlier digest says nothing.
     const disputed = this.#core.store.application.instances.flatMap(({ member, finding }) => (finding ? [member] : []))
     // A later request of the leader or of another operator replaces this one.

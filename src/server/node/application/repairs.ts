@@ -154,6 +154,17 @@ export class Repairs implements Duty {
     return (result as StoreResult).ok
   }
 
+  /** Waits for this time. False when the node stops first. */
+  async pause(durationMs: number): Promise<boolean> {
+    const { clock } = this.#core.options
+    const endMs = clock.monotonicMs() + durationMs
+    await this.#until(
+      () => false,
+      () => endMs - clock.monotonicMs(),
+    )
+    return this.#core.state === 'running'
+  }
+
   /** Resolves when the condition holds, the time is over, or the node stops. */
   async #until(holds: () => boolean, leftMs: () => number): Promise<void> {
     const { clock, raft } = this.#core.options

@@ -313,6 +313,20 @@ test('digests find a wrong state that reaches no result, and equal digests end t
     assert.equal(compare().outcome, 'incomplete')
   }))
 
+test('a comparison continues after a failed digest, and names the failure if it lasts until the timeout', () =>
+  play({ machine: { digest: true } }, (scene, leader, follower) => {
+    propose(scene, leader)
+    untilApplied(scene)
+    scene.run(5000)
+    follower.app.failingDigests = 3
+    assert.equal(scene.result(leader.node?.compareStates(10_000)).outcome, 'equal')
+    follower.app.failingDigests = Number.POSITIVE_INFINITY
+    const beganMs = scene.world.nowMs
+    const { outcome, instances } = scene.result(leader.node?.compareStates(10_000))
+    assert.deepEqual([outcome, instances.flatMap(({ problem }) => problem ?? [])], ['incomplete', ['out of order']])
+    assert.ok(scene.world.nowMs - beganMs <= 10_000)
+  }))
+
 test('a backup that is being opened when its node is set aside is refused', () =>
   play({}, (scene, leader, follower) => {
     follower.app.goWrong('shown')

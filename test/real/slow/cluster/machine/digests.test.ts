@@ -21,19 +21,19 @@ it('commands continue during a digest, which still describes its own position', 
   await instance.add(undefined, patiently)
   const before = await until('a digest', async () => (await compare())?.digest)
   const { beginDigest } = Exports.prototype
-  let failure: Error | null = null
+  let failures = 0
   t.mock.method(Exports.prototype, 'beginDigest', async function (this: Exports, timing) {
     assert.equal(timing.place, 0)
     const compute = await beginDigest.call(this, timing)
     return async () => {
       await instance.add(undefined, patiently)
-      if (failure !== null) throw failure
+      if (failures-- > 0) throw new Error('out of order')
       return await compute()
     }
   })
   assert.equal((await compare())?.digest, before)
-  failure = new Error('out of order')
-  assert.match((await compare())?.problem ?? '', /digest got no answer/)
+  failures = 1
+  assert.equal((await compare())?.problem, null, 'the comparison is repeated after a digest has failed')
   await stage.reported(/out of order/)
-  assert.equal(await instance.add(undefined, patiently), 4)
+  assert.equal(await instance.add(undefined, patiently), 5)
 })
