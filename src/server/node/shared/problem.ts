@@ -78,3 +78,6 @@ export function alsoFor(others: string): string {
 export function sentence(text: string): string {
   return /[.!?]$/.test(text) ? text : `${text}.`
 }
+
+/** The advice has a condition, because an application that runs at another address looks like a stopped one. */
+export const startIfStopped = 'If the application is stopped, start it.'

@@ -1,7 +1,7 @@
 // Whether the application of a member gets its commands, and keeps up with them.
 
 import type { ApplicationStatus } from '../../contract.ts'
-import { critical, type FoundProblem, sentence, warning } from '../../shared/problem.ts'
+import { critical, type FoundProblem, sentence, startIfStopped, warning } from '../../shared/problem.ts'
 
 /** Lag that a healthy application never has, however busy it is. */
 const maxLagMs = 10_000
@@ -43,7 +43,8 @@ export function applicationProblems(
     problems.push(critical('command-rejected', what, next, ['application']))
   } else if (blocked !== null) {
     // An application that has never applied anything may have no hooks at all.
-    const next = check !== null && appliedIndex === 0 && !hasHooks ? `${check} ${withoutHooks}` : check
+    const mayLackHooks = check !== null && appliedIndex === 0 && !hasHooks
+    const next = [startIfStopped, check, mayLackHooks && withoutHooks].filter(Boolean).join(' ')
     problems.push(
       critical('application-blocked', `${whose} gets no commands: ${sentence(blocked)}`, next, ['application']),
     )

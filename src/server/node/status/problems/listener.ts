@@ -4,7 +4,7 @@
 import { since } from '../../../../common/cluster-version.ts'
 import type { ListenerStatus, NodeStatus } from '../../contract.ts'
 import { fullListenerPool } from '../../shared/listener-delays.ts'
-import { type FoundProblem, sentence, some, warning } from '../../shared/problem.ts'
+import { type FoundProblem, sentence, some, startIfStopped, warning } from '../../shared/problem.ts'
 
 /**
  * A listener that lags or stays silent this long gets a warning. A healthy listener is never this slow, even under
@@ -80,13 +80,14 @@ function withCause(problem: FoundProblem, listener: ListenerStatus, status: Node
 
 /** Returns a warning when a listener gets no commands, answers late or lags. Otherwise returns null. */
 function deliveryProblem(whose: string, listener: ListenerStatus, status: NodeStatus): FoundProblem | null {
-  const { blocked, isHealthy, unansweredMs, lagMs, deliveredIndex } = listener
+  const { blocked, isDown, isHealthy, unansweredMs, lagMs, deliveredIndex } = listener
   const { clusterVersion, upgradeWaitsFor, commitIndex, leader } = status
   if (blocked !== null)
     return warning(
       'listener-failing',
       `${whose} gets no commands: ${sentence(blocked)}`,
-      null,
+      // A health check that fails holds back all requests, so `isDown` does not show that the application has stopped.
+      isDown || !isHealthy ? startIfStopped : null,
       isHealthy ? [] : ['application'],
     )
   if (clusterVersion < since.listeners && upgradeWaitsFor.length > 0 && leader !== null) {

@@ -4,7 +4,16 @@
 import { pushAll } from '../../../../common/lists.ts'
 import { maxLogLagMs } from '../../../status/member-state.ts'
 import type { MemberReport, MemberStatus, NodeStatus } from '../../contract.ts'
-import { alsoFor, type FoundProblem, list, plural, sentence, some, warning } from '../../shared/problem.ts'
+import {
+  alsoFor,
+  type FoundProblem,
+  list,
+  plural,
+  sentence,
+  some,
+  startIfStopped,
+  warning,
+} from '../../shared/problem.ts'
 import { applicationProblems } from './application.ts'
 import { countVoters, nameAdvice } from './cluster.ts'
 import { listenerProblems } from './listener.ts'
@@ -239,7 +248,12 @@ function reported(
   const next = `On the machine of ${id}, run \`raft-sidecar why\`.`
   return [
     ...diskProblems({ id, disk, isNeeded: leads }, status).map((problem) => ({ ...problem, next, fails: [] })),
-    ...shown.map((problem) => ({ ...problem, severity: 'warning' as const, next, fails: [] })),
+    ...shown.map((problem) => ({
+      ...problem,
+      severity: 'warning' as const,
+      next: problem.name === 'application-blocked' ? `${startIfStopped} ${next}` : next,
+      fails: [],
+    })),
   ]
 }
 

@@ -2,7 +2,7 @@
 
 import type { DiskStatus, NodeStatus } from '../../contract.ts'
 import { isNearlyFull } from '../../disk/disk-watch.ts'
-import { critical, type FoundProblem, list, plural, sentence, warning } from '../../shared/problem.ts'
+import { critical, type FoundProblem, list, plural, sentence, startIfStopped, warning } from '../../shared/problem.ts'
 
 /** A disk counts as slow when a durable write takes longer than this. Even an old disk needs only about 20 ms. */
 const maxSyncMs = 100
@@ -89,7 +89,8 @@ export function logProblems(status: NodeStatus): readonly FoundProblem[] {
     )
   if (compactionBlocked !== null) {
     // Add advice only to a reason of one sentence. A longer `compactionBlocked` already ends with its own advice.
-    const next = compactionBlocked.includes('. ') ? null : 'To try it now, run `raft-sidecar snapshot`.'
+    const start = status.application?.blocked ? `${startIfStopped} ` : ''
+    const next = compactionBlocked.includes('. ') ? null : `${start}To try it now, run \`raft-sidecar snapshot\`.`
     problems.push(warning('log-grows', `The log grows. ${sentence(compactionBlocked)}`, next))
   }
   return problems

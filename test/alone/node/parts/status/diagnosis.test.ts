@@ -270,7 +270,7 @@ const cases: readonly Case[] = [
   {
     when: 'the application does not answer',
     change: { application: { ...application, blocked: 'the application answered 404' } },
-    says: `The application gets no commands: the application answered 404. ${check}`,
+    says: `The application gets no commands: the application answered 404. If the application is stopped, start it. ${check}`,
     fails: ['application'],
     isCritical: true,
   },
@@ -388,7 +388,7 @@ const cases: readonly Case[] = [
   {
     when: '30 members have the same problem',
     change: { members: troubledFleet },
-    says: 'The application of w10 gets no commands: it answered 503. The same kind of problem exists for w11, w12, w13, w14, w15 and 24 more. On the machine of w10, run `raft-sidecar why`.',
+    says: 'The application of w10 gets no commands: it answered 503. The same kind of problem exists for w11, w12, w13, w14, w15 and 24 more. If the application is stopped, start it. On the machine of w10, run `raft-sidecar why`.',
   },
   {
     when: 'two members without a vote have just stopped answering',
@@ -510,6 +510,13 @@ const cases: readonly Case[] = [
 ]
 
 describe('the diagnosis', () => {
+  it('a log that grows beside a blocked application advises to start the application before a snapshot', () => {
+    const blocked = 'connect ECONNREFUSED'
+    const status = { ...nodeStatus(), application: { ...application, blocked }, compactionBlocked: blocked }
+    const { next } = findProblems(status, settings).find(({ name }) => name === 'log-grows') ?? {}
+    assert.equal(next, 'If the application is stopped, start it. To try it now, run `raft-sidecar snapshot`.')
+  })
+
   for (const { when, change, says, fails = [], isCritical = false } of cases) {
     it(`when ${when}, the diagnosis is "${says}"`, () => {
       const status = nodeStatus(change)
