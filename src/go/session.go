@@ -405,6 +405,7 @@ func (s *session) ping(own *connection, current *openSession) {
 func (s *session) extend(until time.Time) {
 	if s.validity.extend(until); s.validity.isValid() {
 		s.locks.valid()
+		s.notify()
 	}
 }
 

@@ -107,7 +107,30 @@ func (c *stepCall) runStep(ctx context.Context, name string, options StepOptions
 	if err := c.admit(name); err != nil {
 		return nil, err
 	}
+	if err := c.awaitSession(name); err != nil {
+		return nil, err
+	}
 	return c.try(ctx, name, options, work)
+}
+
+// awaitSession blocks while the session is not confirmed, because the job may then have been cancelled or passed on
+// long ago. The node sends such news before the next confirmation.
+func (c *stepCall) awaitSession(name string) error {
+	a, session := c.attempt, c.attempt.all.session
+	session.mutex.Lock()
+	mustWait := !session.validity.isValid()
+	if mustWait {
+		session.waitUntil(a.ctx, never(), func() bool { return a.state == attemptOpen && session.validity.isValid() })
+	}
+	session.mutex.Unlock()
+	if err := Reason(a.ctx); err != nil || !mustWait {
+		return err
+	}
+	// If the deadline of the call has passed meanwhile, the work would fail at once, and be saved as a failed step.
+	if c.ctx.Err() == context.DeadlineExceeded {
+		return c.noteUnsaved(name, Reason(c.ctx))
+	}
+	return Reason(c.ctx)
 }
 
 // try runs the step's function once, and saves its result or failure.

@@ -202,10 +202,10 @@ export const excusedOutcomes = {
   },
   'outdated attempt': {
     files: ['whole/workloads/sagas.ts', 'whole/workloads/saga-workflow.ts'],
-    what: 'An attempt from before a compensation may begin an effect, until its node has known that for 10 seconds.',
+    what: 'An attempt from before a compensation may begin steps for 10 seconds. Other code runs until it is told.',
     guarantees: [
-      'A running worker learns that its job is cancelled or lost within 10 seconds after its node does.',
-      'A step that begins meanwhile can overlap a refund',
+      'A step that begins in those 10 seconds can overlap a refund',
+      'Code outside steps is stopped only by its signal',
     ],
   },
   'long log': {

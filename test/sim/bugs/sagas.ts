@@ -30,6 +30,10 @@ export const sagaBugs = inWholeStack(
       'if (scope.undoable.size > 0) scope.undoable.clear()',
       '',
     ),
+    {
+      ...bug('saga: steps need no session', 'js/client/jobs/workflow/step.ts', '!parts.session.isValid', 'false'),
+      directed: 'test/sim/whole/slow/outdated-attempt.test.ts: a job begins no step 10 seconds after it was cancelled',
+    },
     bug('saga: children run after onFailure', 'server/store/jobs/shelving.ts', 'addsFailureJob || ', ''),
     bug('saga: held job loses its message', 'server/store/jobs/unseen.ts', 'holds ? details', 'false ? details'),
     bug('saga: used failure is not named', 'server/api/jobs/job-response.ts', '{ isFailureUsed: true }', '{}'),

@@ -69,6 +69,12 @@ export class Program {
     this.#client = client
   }
 
+  /** True milliseconds. They leave out a suspension of all machines, which no clock notices. */
+  get nowMs(): number {
+    const { world } = this.#setting
+    return world.nowMs * world.pace
+  }
+
   /** The last entry that its node has known for the last 10 seconds in which both have run. It needs `watchNode`. */
   get longKnownIndex(): number {
     return Math.min(...this.#nodeIndexes)

@@ -188,6 +188,7 @@ export class Workers {
       handler,
       inContext,
       caller: this.#caller,
+      session: this.#session,
       transactions: this.#transactions,
       report: (error, job) => inContext(() => report(error, job)),
       slots,

@@ -48,7 +48,7 @@ export interface CurrentSession {
 }
 
 interface Events extends Pick<SessionEvents, 'synced' | 'held' | 'lost' | 'released' | 'job' | 'cancelled'> {
-  /** Locks are valid for some more time. */
+  /** Locks are valid, and steps may begin, for some more time. */
   readonly valid: null
   readonly expired: null
   /** The stream is closed. The next one repeats what the session holds. */
@@ -124,6 +124,13 @@ export class Session {
 
   get isValid(): boolean {
     return this.#validity.isValid
+  }
+
+  /** Resolves when the session is next confirmed. Rejects with the signal's reason. */
+  async nextConfirmation(signal: AbortSignal): Promise<void> {
+    const confirmed = deferred()
+    const stopListening = this.listen({ valid: () => confirmed.resolve() })
+    await within(confirmed.promise, Number.POSITIVE_INFINITY, signal).finally(stopListening)
   }
 
   /** The error for a call that has waited for the session in vain. */

@@ -17,6 +17,7 @@ from .._calls.caller import Caller
 from .._calls.transactions import Transactions
 from .._errors import JobError, SidecarError
 from .._reports import OnError, report, text_of
+from .._session.session import Session
 from .._traces import Trace, current_trace, has_tracer, in_span, traced
 from .._values import Fields, api_fields
 from .callers import enter_handler
@@ -56,8 +57,8 @@ class Attempt:
     spoiled_jobs: SpoiledJobs
     """Held (paused) jobs whose handler the worker must not run again. The worker's attempts share this object."""
 
-    def __init__(self, job: dict[str, Any], caller: Caller, transactions: Transactions) -> None:
-        self.job, self.caller, self.transactions = job, caller, transactions
+    def __init__(self, job: dict[str, Any], caller: Caller, session: Session, transactions: Transactions) -> None:
+        self.job, self.caller, self.session, self.transactions = job, caller, session, transactions
         self.key = key_of(job)
         self.state: State = "open"
         self.reason: SidecarError | None = None

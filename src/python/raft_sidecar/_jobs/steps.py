@@ -106,6 +106,11 @@ class Steps:
         work.earlier = self._records.get(records.TRIES, name)
         await self._admit(name)
         await self._delivery.catch_up()
+        # Without a confirmed session, the job may have been cancelled or passed on long ago. The node sends such news
+        # before the next confirmation.
+        session = self._attempt.session
+        while not session.validity.is_valid and self._attempt.reason is None:
+            await within(math.inf, session.next_confirmation, self._writes.aborted)
         self._writes.raise_if_aborted()
         if self.ending.is_held and self._is_over:
             self.ending.raise_hold()

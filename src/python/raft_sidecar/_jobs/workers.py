@@ -131,7 +131,7 @@ class Workers:
     # Events of the session
 
     def _take(self, job: dict[str, Any]) -> None:
-        attempt = Attempt(job, self._caller, self._transactions)
+        attempt = Attempt(job, self._caller, self._session, self._transactions)
         if attempt.key in self._attempts or attempt.key in self._known:
             return
         self._attempts[attempt.key] = attempt
@@ -143,7 +143,7 @@ class Workers:
     def _cancelled(self, job: dict[str, Any]) -> None:
         attempt = self._attempts.get(key_of(job))
         if attempt is None:
-            spawn(Attempt(job, self._caller, self._transactions).free_place())
+            spawn(Attempt(job, self._caller, self._session, self._transactions).free_place())
             return
         what = _END_WORDS.get(job["reason"], "was cancelled")
         reason = SidecarError(f"The job {what}", f"job-{job['reason']}")

@@ -10,6 +10,7 @@ from typing import Any, NoReturn, Protocol, TypeVar
 from .._calls.caller import Caller
 from .._calls.transactions import Transactions
 from .._errors import JobError, JobSuspended, SidecarError, changed
+from .._session.session import Session
 from .._tasks import future, spawn, within
 from .._traces import Trace
 from .._values import Fields
@@ -24,6 +25,7 @@ class Owner(Protocol):
 
     job: dict[str, Any]
     caller: Caller
+    session: Session
     transactions: Transactions
     reason: SidecarError | None
     has_returned: bool

@@ -65,6 +65,8 @@ class Session:
         self._running: asyncio.Task[None] | None = None
         self._stream: _Stream | None = None
         self._opened = future()
+        self.next_confirmation = future()
+        """Done when the session is next confirmed, and then replaced."""
         self._outage: tuple[float, SidecarError] | None = None
         self._last_ping = self._users = 0
         self._is_closed = False
@@ -260,6 +262,8 @@ class Session:
         self.validity.extend(until)
         if self.validity.is_valid:
             self._emit("valid")
+            settle(self.next_confirmation)
+            self.next_confirmation = future()
 
     def _fail(self, error: SidecarError, failures: int) -> None:
         if error.code == "session-ended":

@@ -14,6 +14,7 @@ import type { Plan } from '../plan.ts'
 await import('../runtime/runtime.ts')
 const { createClient } = await import('../../../../src/js/client/client.ts')
 const { calmProfile } = await import('../../scene.ts')
+const { stepsStopWithinMs } = await import('../workloads/saga-workflow.ts')
 const { playWholeStack } = await import('../history.ts')
 
 const plan: Plan = {
@@ -32,10 +33,9 @@ const faults: Readonly<Record<string, (site: Site, member: Member) => void>> = {
 }
 
 for (const [what, strike] of Object.entries(faults)) {
-  test(`a cancelled job begins steps while its node ${what}, but none 10 seconds after its return`, async () => {
+  test(`a job begins no step 10 seconds after it was cancelled, although its node ${what}`, async () => {
     const stepsMs: number[] = []
     let cancelledMs = Number.NaN
-    let returnedMs = Number.NaN
     const script: Script = ({ world, site, sidecars }, programs) => {
       const until = (event: string, isTrue: () => boolean) =>
         site.await('the script continues', 60_000, () => (isTrue() ? null : `it is not true that ${event}`))
@@ -63,15 +63,14 @@ for (const [what, strike] of Object.entries(faults)) {
         await operator.raft.queue('orders').remove('a')
         cancelledMs = world.trueMs
       })
-      world.run(world.nowMs + 12_000, () => false)
+      world.run(world.nowMs + 16_000, () => false)
       site.heal()
-      returnedMs = world.trueMs
       world.run(world.nowMs + 20_000, () => false)
     }
     const { world } = await inMacrotask(() => playWholeStack(plan, script))
     assert.equal(world.violation, null)
     assert.ok(Number(stepsMs.at(-1)) > cancelledMs, 'the fault has not kept the news from the worker')
-    const lateMs = Number(stepsMs.at(-1)) - returnedMs
-    assert.ok(lateMs <= 10_000, `the last step began after ${lateMs} ms`)
+    const lateMs = Number(stepsMs.at(-1)) - cancelledMs
+    assert.ok(lateMs <= stepsStopWithinMs, `the last step began after ${lateMs} ms`)
   })
 }

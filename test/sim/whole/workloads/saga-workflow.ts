@@ -4,11 +4,15 @@
 //
 // A worker that has lost its job may not know yet, and no cluster can stop it. So an effect counts as late only if its
 // attempt began with or after that of the compensation. Tokens are log indexes, so they compare across queues.
-// An earlier attempt must stop within 10 seconds after its node has learned of the later one.
+// An earlier attempt must begin no step 10 seconds after the later one has begun, whatever its node knows. A child
+// without steps must not begin 10 seconds after its node has learned of the later attempt.
 
 import { ChildrenError, type Job, type JobContext, JobError } from '../../../../src/js/client/client.ts'
 import type { Random } from '../../world/random.ts'
 import { Mishap, type Program } from '../program.ts'
+
+/** The manual promises this. */
+export const stepsStopWithinMs = 10_000
 
 const shapes = ['single calls', 'chains', 'waits', 'own throw', 'onFailure', 'held'] as const
 type Shape = (typeof shapes)[number]
@@ -42,6 +46,9 @@ export interface Saga {
   faultyRelease: 'none' | 'running' | 'corrected'
   /** The token of the earliest attempt that has begun to compensate. */
   compensatedBy: number
+  compensatedMs: number
+  /** When each attempt of the saga itself began, by its token. */
+  readonly attempts: Map<number, number>
   /** An attempt from before the compensation has begun an effect after it. */
   hasOutdatedEffect: boolean
   /** The token of the latest attempt that has begun. */
@@ -69,6 +76,8 @@ export function drawSaga(id: string, random: Random): Saga {
     isFixed: false,
     faultyRelease: 'none',
     compensatedBy: Number.POSITIVE_INFINITY,
+    compensatedMs: Number.POSITIVE_INFINITY,
+    attempts: new Map(),
     hasOutdatedEffect: false,
     latestToken: 0,
     effects: new Map(),
@@ -120,7 +129,8 @@ export interface ChildData {
   readonly call: Call
 }
 
-export function compensate(saga: Saga, token: number): void {
+export function compensate(saga: Saga, token: number, nowMs: number): void {
+  saga.compensatedMs = Math.min(saga.compensatedMs, nowMs)
   saga.compensatedBy = Math.min(saga.compensatedBy, token)
 }
 
@@ -144,6 +154,7 @@ export class SagaRun {
     const saga = this.#saga
     const { step, sleep, saved } = this.#context
     saga.latestToken = Math.max(saga.latestToken, this.#token)
+    if (!saga.attempts.has(this.#token)) saga.attempts.set(this.#token, this.#program.nowMs)
     if (saga.faultyRelease === 'running' || saved('new')) await step('new', () => {})
     try {
       await this.#run(saga.root)
@@ -157,6 +168,15 @@ export class SagaRun {
     }
   }
 
+  #mustBeRecent(step: string): void {
+    const { id, attempts, compensatedBy, compensatedMs } = this.#saga
+    const later = this.#isChild ? [] : [...attempts].filter(([token]) => token > this.#token).map(([, atMs]) => atMs)
+    if (this.#token < compensatedBy) later.push(compensatedMs)
+    const lateMs = Math.round(this.#program.nowMs - Math.min(...later))
+    if (lateMs > stepsStopWithinMs)
+      this.#program.violated('an outdated attempt stops', `it begins ${step} of ${id} after ${lateMs} ms`)
+  }
+
   #mustBeUnaware(effect: string, otherToken: number): void {
     if (this.#token < otherToken && otherToken <= this.#program.longKnownIndex)
       this.#program.violated('an outdated attempt stops', `it begins ${effect} of ${this.#saga.id}`)
@@ -165,7 +185,8 @@ export class SagaRun {
   #refund(): void {
     const saga = this.#saga
     this.#mustBeUnaware('the refund', saga.latestToken)
-    compensate(saga, this.#token)
+    this.#mustBeRecent('the refund')
+    compensate(saga, this.#token, this.#program.nowMs)
     for (const [name, { isOutdated }] of saga.effects) {
       // The calls within a family are undone together with it.
       if (name !== 'ship' && this.#started.has(name.split(' ')[0] as string)) continue
@@ -233,11 +254,12 @@ export class SagaRun {
     }
   }
 
-  async #effect({ name, flaw, busy, losesAnswer }: Call): Promise<void> {
+  async #effect({ name, kind, flaw, busy, losesAnswer }: Call): Promise<void> {
     const program = this.#program
     const { id, shape, compensatedBy, executions, effects, latestToken, savedBy, isFixed } = this.#saga
     if (this.#token >= compensatedBy)
       program.violated('no effect follows its compensation', `it begins ${name} of ${id} (${shape})`)
+    if (kind === 'step') this.#mustBeRecent(name)
     this.#mustBeUnaware(name, compensatedBy)
     if (!this.#isChild) this.#mustBeUnaware(name, latestToken)
     if (compensatedBy !== Number.POSITIVE_INFINITY) this.#saga.hasOutdatedEffect = true

@@ -48,7 +48,11 @@ export class Sagas implements Workload {
       (job, context) => new SagaRun(program, sagaOf(job.data.saga), job, context).ofChild(job.data.call),
       { slots: 4, version },
     )
-    program.work<{ id: string }>('compensations', ({ data, token }) => compensate(sagaOf(data.id), token), {})
+    program.work<{ id: string }>(
+      'compensations',
+      ({ data, token }) => compensate(sagaOf(data.id), token, program.nowMs),
+      {},
+    )
     program.repeat('adds sagas', 7000, () => this.#add(program))
   }
 

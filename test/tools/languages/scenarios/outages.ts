@@ -1,8 +1,10 @@
 // The scenarios that must outlast a session or an election.
 
 import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { SidecarProcess } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
+import type { Call, Scope } from '../protocol.ts'
 import { assertHas, type Scenarios, type Scene } from '../scene.ts'
 
 /** Moves the monotonic clock of a node an hour ahead at SIGUSR2, as the sleep of a Mac does. */
@@ -59,6 +61,30 @@ export const outages: Scenarios = {
     cluster.signal('n1', 'SIGCONT')
   },
 
+  async 'a step waits while its node is down, and runs in the same attempt after the restart'(s) {
+    const cluster = await s.startCluster({ size: 1 })
+    await Promise.all([s.start(), cluster.serve()])
+    const [holder, { attempt }] = await Promise.all([s.lock().next(), s.running()])
+    await cluster.kill('n1')
+    const step = await unconfirmedStep(holder, attempt)
+    cluster.start('n1')
+    ;(await step.next()).end('return', { value: 'shipped' })
+    assert.equal(await step.value(), 'shipped')
+    attempt.end('return')
+    assertHas(await s.jobWhen('a', 'done'), { attempts: 1 })
+  },
+
+  async 'a job that is cancelled while its node is frozen does not begin its next step'(s) {
+    const { cluster, own } = await startOnThree(s, ([url]) => url)
+    const [holder, { attempt }] = await Promise.all([s.lock().next(), s.running()])
+    cluster.signal(own.id, 'SIGSTOP')
+    await s.ask(`jobs/${s.name}/a`, 'DELETE')
+    const step = await unconfirmedStep(holder, attempt)
+    cluster.signal(own.id, 'SIGCONT')
+    await assert.rejects(step.next(), /has ended/)
+    await assert.rejects(step.value())
+  },
+
   async 'a fail-over doubles no add, and ends no job'(s) {
     const cluster = await s.startCluster({ size: 3 })
     await cluster.serve()
@@ -101,6 +127,15 @@ export const outages: Scenarios = {
       (s: Scene) => loseSession(s, signal),
     ]),
   ),
+}
+
+/** Calls a step once the loss of the lock shows that the session is not confirmed. Its work must not begin. */
+async function unconfirmedStep(holder: Scope, attempt: Scope): Promise<Call<unknown>> {
+  assert.equal(await holder.call('aborted'), 'lock-lost')
+  const step = attempt.begin('step', { name: 'ship' })
+  await sleep(500)
+  assert.equal(step.scopes.length, 0)
+  return step
 }
 
 /** The driver begins with the follower `own`, and the scenario asks the leader. */

@@ -4,6 +4,7 @@ import type { SessionEvents } from '../../../../server/api/sessions/session-stre
 import type { Caller } from '../../calls/caller.ts'
 import type { OnError } from '../../calls/reports.ts'
 import type { SidecarError } from '../../error.ts'
+import type { Session } from '../../session/session.ts'
 import type { Transactions } from '../../transactions.ts'
 import type { Patience } from './patience.ts'
 import type { SpoiledJobs } from './spoiled-jobs.ts'
@@ -11,6 +12,7 @@ import type { SpoiledJobs } from './spoiled-jobs.ts'
 /** What the attempts of one worker share. */
 export interface WorkerParts {
   readonly caller: Caller
+  readonly session: Session
   readonly transactions: Transactions
   readonly report: OnError
   /** Only a worker that declares a version pins and holds its jobs. */

@@ -46,7 +46,7 @@ export class Step {
 
   /** Replays the step's saved outcome, or runs its work. Resolves with the result, or with a backoff to wait for. */
   async next(): Promise<Next<unknown>> {
-    const { records, order, owner } = this.#run
+    const { records, order, owner, parts } = this.#run
     const { name } = this.#call
     const success = records.get('success', name)
     if (success !== undefined) return { value: await order.add(numberOf(success), Promise.resolve(success.result)) }
@@ -57,6 +57,12 @@ export class Step {
     if (isOpen(owner.job, 'backoff', name)) return { wait: { kind: 'backoff', name, durationMs: 0 } }
     const admission = this.#call.scope instanceof StepWork ? undefined : this.#run.admit(name)
     if (admission !== undefined) await admission
+    // Without a confirmed session, the job may have been cancelled or passed on long ago. The node sends such news
+    // before the next confirmation.
+    while (!parts.session.isValid) {
+      await parts.session.nextConfirmation(owner.signal)
+      owner.signal.throwIfAborted()
+    }
     return await this.#try()
   }
 
