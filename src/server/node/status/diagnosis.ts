@@ -97,8 +97,9 @@ export class Diagnosis {
 }
 
 /** Returns the key that identifies a problem from one check to the next. */
-function keyOf({ name, member }: Problem): string {
-  return `${name} ${member}`
+function keyOf({ name, member, remedies }: Problem): string {
+  // Each queue has its own warning about failed jobs, and the first remedy names that queue.
+  return `${name} ${name === 'jobs-failed' ? remedies?.[0]?.queue : member}`
 }
 
 /** Returns all problems that the status shows, the worst first. */

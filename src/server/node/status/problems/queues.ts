@@ -1,5 +1,6 @@
-// Queues whose jobs do not get done. Each kind of problem appears once, however many queues have it. None fails a check
-// of /readyz: every node has the same queues, so all nodes would be taken out of service together.
+// Queues whose jobs do not get done. Each kind of problem appears once, however many queues have it, except for failed
+// jobs. None fails a check of /readyz: every node has the same queues, so all nodes would be taken out of service
+// together.
 
 import { openFailuresOf } from '../../../status/open-failures.ts'
 import { stopWithinMs } from '../../../store/jobs/stopping.ts'
@@ -24,6 +25,8 @@ import { roomAdvice, waitsForRoom } from './room.ts'
 type Describe = (queue: QueueStatus) => FoundProblem
 
 const maxOtherNames = 2
+/** Most queues that get their own warning about failed jobs. */
+const maxFailedQueues = 10
 
 /**
  * The wait reasons that become a problem once a queue is stuck. `group-failing` is reported separately, and the other
@@ -148,9 +151,21 @@ export function queueProblems(queues: readonly QueueStatus[], isAfterRestore: bo
     ...oneProblem(queues, ({ held }) => held !== undefined, heldJobs),
     ...oneProblem(queues, ({ fullAt }) => fullAt !== null, fullQueue),
     ...oneProblem(queues, ({ hasBlockedGroup }) => hasBlockedGroup, withParents(blockedGroup)),
-    ...oneProblem(queues, (queue) => openFailuresOf(queue) > 0 && queue.waitReason !== 'being-deleted', failed),
+    ...failureProblems(queues, failed),
     ...oneProblem(queues, (queue) => queue.isFailing && !queue.hasBlockedGroup, failingJobs),
   ]
+}
+
+/** Returns a problem for each queue with failed jobs, because a retry that is safe in one may be unsafe in another. */
+function failureProblems(queues: readonly QueueStatus[], describe: Describe): readonly FoundProblem[] {
+  const failed = queues.filter((queue) => openFailuresOf(queue) > 0 && queue.waitReason !== 'being-deleted')
+  const own = failed
+    .slice(0, maxFailedQueues)
+    .map((queue) => ({ ...describe(queue), remedies: remediesOf('jobs-failed', queue) }))
+  const rest = failed.slice(maxFailedQueues).map(({ name }) => name)
+  if (rest.length === 0) return own
+  const next = 'To see why, run `raft-sidecar jobs QUEUE --state failed`. The advice for other queues may not apply.'
+  return [...own, { ...warning('jobs-failed', `Jobs have also failed in ${some(rest)}.`, next), remedies: [] }]
 }
 
 /** Returns one problem for all queues that match `hasIt`. It describes the first queue, and names some others. */

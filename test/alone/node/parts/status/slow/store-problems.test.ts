@@ -9,7 +9,7 @@ import { describeQueues } from '../../../../../../src/server/node/services/jobs/
 import { DueTimes } from '../../../../../../src/server/node/services/schedules/due-times.ts'
 import { ScheduleWatch } from '../../../../../../src/server/node/services/schedules/schedule-watch.ts'
 import { defaultStoreBytes, derivedHeapMiB, usableHeapBytes } from '../../../../../../src/server/node/shared/heap.ts'
-import { findProblems, sentencesOf } from '../../../../../../src/server/node/status/diagnosis.ts'
+import { Diagnosis, findProblems, sentencesOf } from '../../../../../../src/server/node/status/diagnosis.ts'
 import type { Timing } from '../../../../../../src/server/store/commands/schedule-commands.ts'
 import { QueueNames } from '../../../../../../src/server/store/jobs/queue-names.ts'
 import type { SomeQueueSettings } from '../../../../../../src/server/store/jobs/settings.ts'
@@ -143,6 +143,41 @@ test('1,000 queues with the same problem are one problem, and reach the limit', 
   assert.match(
     problemsOf({ queues }),
     /^.* q0, .*\. The same kind of problem exists for q1, q2 and 997 more queues\..*\nlimit-reached: .*1000 queues.*$/,
+  )
+})
+
+test('each queue with failed jobs gets its own advice, and queues beyond the tenth get none from another', () => {
+  const queues = Array.from({ length: 1000 }, (_, n) =>
+    queue(`q${n}`, { failed: 1, ...(n === 1 && { failureJobs: 'possible' }) }),
+  )
+  const problems = findProblems(nodeStatus({ store: { ...store, queues } }), settings).filter(
+    ({ name }) => name === 'jobs-failed',
+  )
+  assert.deepEqual(
+    problems.map(({ remedies }) => remedies?.at(-1)?.queue),
+    [...queues.slice(0, 10).map(({ name }) => name), undefined],
+  )
+  const texts = problems.map(sentencesOf)
+  assert.match(String(texts[0]), /^The queue q0 has 1 failed job\. To see why.*`raft-sidecar retry q0 --all`\.$/)
+  assert.match(String(texts[1]), /^The queue q1 has 1 failed job\. .*`raft-sidecar retry q1 --all --no-retry-risk`/)
+  assert.match(String(texts[10]), /^Jobs have also failed in q10, .* more\. To see why/)
+  assert.doesNotMatch(String(texts[10]), /retry/)
+})
+
+test('the warning about the failed jobs of a queue does not take its age from another queue', () => {
+  const queues = [queue('old', { failed: 1 })]
+  let nowMs = 1000
+  const diagnosis = new Diagnosis(
+    () => nodeStatus({ store: { ...store, queues } }),
+    settings,
+    () => nowMs,
+  )
+  diagnosis.problems()
+  queues.unshift(queue('new', { failed: 1 }))
+  nowMs = 2000
+  assert.deepEqual(
+    diagnosis.problems().map(({ sinceMs }) => sinceMs),
+    [2000, 1000],
   )
 })
 
