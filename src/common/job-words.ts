@@ -49,8 +49,12 @@ export const startedWorkText = 'Failed steps and children may have taken effect,
 
 /** Names the finished steps of a job that is cancelled. */
 export function stepsStayText(steps: readonly string[]): string {
+  return `These finished steps stay done: ${namedSteps(steps)}. ${cancelUndoesNothing}`
+}
+
+export function namedSteps(steps: readonly string[]): string {
   const more = steps.length > 20 ? `, and ${steps.length - 20} more` : ''
-  return `These finished steps stay done: ${steps.slice(0, 20).join(', ')}${more}. ${cancelUndoesNothing}`
+  return steps.slice(0, 20).join(', ') + more
 }
 
 interface Runs {
