@@ -44,16 +44,22 @@ export function statusScreen(status: Status, nowMs: number): string {
   const instances = instanceFacts(status)
   const rest = [...instances, ...storeFacts(status), ...backupFacts(status).slice(0, 1), ...restoreFacts(status)]
   if (status.members.length + instances.length < fewMembers) pushAll(rest, copyFacts(status))
-  const members = memberReports(status, maxMembers.status, nowMs)
   const first = [...nodeFacts(status), ...preferenceFacts(status).slice(0, 1)]
-  const belowWith = (indexes: Facts) => ['', ...members, '', ...columns([...first, ...indexes, ...rest])]
+  const belowWith = (indexes: Facts, maxRows = maxMembers.status) => [
+    '',
+    ...memberReports(status, maxRows, nowMs),
+    '',
+    ...columns([...first, ...indexes, ...rest]),
+  ]
   // Four lines are reserved: two above the problems, one that points to `why`, and the prompt of the shell.
   const roomAbove = (lines: readonly string[]) => screen.lines - lines.length - 4
   // The text below the problems has two variants, and only `whole` shows the log indexes. `short` leaves room for
   // queues, many members or a long problem. The command `why` always shows the indexes.
   const whole = belowWith(logFacts(status))
   const isCrowded = queues.length > 0 || status.members.length + instances.length > fewMembers
-  const short = belowWith(isCrowded ? [] : [['Application', applicationOf(status)]])
+  // Of many members, fewer get a row if the worst problem needs their lines.
+  const lacking = status.members.length > maxMembers.status ? Math.max(worstLines - roomAbove(belowWith([])), 0) : 0
+  const short = belowWith(isCrowded ? [] : [['Application', applicationOf(status)]], maxMembers.status - lacking)
   const below = isCrowded || roomAbove(whole) < worstLines ? short : whole
   let room = roomAbove(below)
   const roomForQueues = room - worstLines

@@ -142,7 +142,7 @@ Data         4.0 KiB of 1.0 GiB, 12 keys, 0 schedules
     const screen = statusScreen(status, nowMs)
     const lines = screen.split('\n')
     assert.ok(lines.length <= 24 && lines.every((line) => line.length <= 80), screen)
-    assert.match(screen, /^w12 +standby .* BLOCKED .*\n7 without a vote are well.*\n27 more with a problem, 8 lost\./m)
+    assert.match(screen, /^w11 +standby .* BLOCKED .*\n7 without a vote are well.*\n28 more with a problem, 8 lost\./m)
     assert.equal(whyScreen(status, nowMs).match(/ BLOCKED /g)?.length, 30)
   })
 
