@@ -14,6 +14,25 @@ test('neither a silent machine nor a missing disk counts as empty, and a machine
   await refuses(site, /Mount the disk/)
 })
 
+test('the kind of a hold decides whether apply ends it, and its command only for a hold of release 0.10', async () => {
+  const site = await founded()
+  const n2 = site.machine('n2')
+  function hold(command: string, kind?: typeof n2.holdKind): void {
+    Object.assign(n2, { hold: command, holdKind: kind })
+    n2.stop()
+  }
+  hold('raft-sidecar cluster apply', 'going-back')
+  await refuses(site, /n2 is held by .* Repeat that command/)
+  hold('raft-sidecar cluster apply', 'installer')
+  await refuses(site, /n2 is held by .* begun with the installer/)
+  hold('other words', 'step')
+  assert.match((await succeeds(site)).changes, /^n2 release/)
+  hold('raft-sidecar cluster restore')
+  await refuses(site, /n2 is held by .* Repeat that command/)
+  hold('raft-sidecar cluster apply')
+  assert.match((await succeeds(site)).changes, /^n2 release/)
+})
+
 test('an empty cluster needs --new, and beside backups also --begin-empty', async () => {
   const site = await founded(1)
   site.machine('n1').loseDisk()

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Deb } from '../../../../src/cli/cluster/deb.ts'
 import type { BackupLog, SettingValues } from '../../../../src/cli/cluster/file.ts'
-import type { MachineSecrets, NodeData, ServiceReport } from '../../../../src/cli/cluster/observe/report.ts'
+import type { MachineSecrets, NodeData, NodeHold, ServiceReport } from '../../../../src/cli/cluster/observe/report.ts'
 
 export interface Log extends NodeData {
   readonly timestamp: string
@@ -45,6 +45,8 @@ export class Machine {
   leader: Machine | null = null
   wasRemoved = false
   hold: string | null = null
+  /** Undefined for a hold of release 0.10, which the model's steps imitate. */
+  holdKind: NodeHold['kind'] | undefined
   isApplicationDeployed = false
   awaited: ServiceReport['awaited'] = null
   isRestarted = false

@@ -22,6 +22,7 @@ export function reportOf(world: World, machine: Machine, { readsOld, dials }: Re
     awaited,
     isRestarted,
     hold,
+    holdKind: machine.holdKind,
     firstTry: machine.firstTry,
     setUp: !machine.id ? 'none' : managed === null ? 'by-hand' : managed === installed?.build ? 'done' : 'unfinished',
     applications: application ? [{ unit: 'app.service', secrets: [application.token, ...application.secrets] }] : [],

@@ -225,6 +225,8 @@ test('a restore changes nothing while another node has a cluster, unless it is f
   )
   await assert.rejects(readdir(dataDir), /ENOENT/)
   assert.deepEqual(asked, ['10.0.0.2:4000'])
+  // `cluster restore` builds its own message from this field, because it has no --force.
+  assert.match(JSON.parse((await run('--json')).stdout).objections[0], /^n2 at 10\.0\.0\.2:4000 belongs to a cluster/)
   const { after } = JSON.parse((await run('--force', '--json')).stdout)
   // The index is not yet used by the other cluster.
   assert.ok(after.index > 10 ** 14)
