@@ -1,14 +1,7 @@
 // Changes of jobs: of one, of the selected ones, and of all that match a filter.
 
-import {
-  cancelUndoesNothing,
-  finishedStepsOf,
-  hasStartedWork,
-  retryRiskOf,
-  retryRiskOfMany,
-  startedWorkText,
-  stepsStayText,
-} from '../../common/job-words.ts'
+import { maxJobsForWarning, removalRiskOf, removalRiskOfMany } from '../../common/begun-work.ts'
+import { retryRiskOf, retryRiskOfMany } from '../../common/job-words.ts'
 import type { Query } from '../address.ts'
 import type { JobCount, JobPage, ShownJob, ShownJobState, TransactionResponse } from '../node/answers.ts'
 import { call, pathOf } from '../node/call.ts'
@@ -58,13 +51,13 @@ interface Concerned {
   readonly messageWaits?: number
   /** Number of jobs whose failure may have been compensated. */
   readonly risky: number
-  /** Number of jobs to cancel that have finished a step. */
-  readonly withSteps: number
+  /** Number of jobs to cancel that have finished a step, if some are not in `seen`. */
+  readonly withFinishedSteps?: number
 }
 
 function questionOf(
   change: JobAction,
-  { count, seen, filter = {}, messageWaits = 0, risky, withSteps }: Concerned,
+  { count, seen, filter = {}, messageWaits = 0, risky, withFinishedSteps = 0 }: Concerned,
   run: Question['run'],
 ): Question {
   const { label, effect } = changes[change]
@@ -73,7 +66,11 @@ function questionOf(
   const isPartial = change === 'run' && seen.length < count
   const agree = change === 'run' ? `Run ${jobs} now` : `${label} ${jobs}`
   const only = count === 1 ? seen[0] : undefined
-  const steps = only ? finishedStepsOf(only) : []
+  const loss =
+    change === 'cancel' &&
+    (only
+      ? removalRiskOf(only)
+      : removalRiskOfMany({ change, seen, isPartial: seen.length < count, withFinishedSteps }))
   const body = (
     <>
       {(count > 1 || ends.length === 0) && <p>{effect}</p>}
@@ -100,14 +97,7 @@ function questionOf(
           </label>
         </p>
       )}
-      {withSteps > 0 && (
-        <p class="critical">
-          {steps.length > 0
-            ? stepsStayText(steps)
-            : `The finished steps of ${quantity(withSteps, 'job')} stay done. ${cancelUndoesNothing}`}
-        </p>
-      )}
-      {change === 'cancel' && seen.some(hasStartedWork) && <p class="critical">{startedWorkText}</p>}
+      {loss && <p class="critical">{loss}</p>}
       {risky > 0 && (
         <RiskChoice
           risk={(only && retryRiskOf(only)) ?? retryRiskOfMany(quantity(risky, 'job'))}
@@ -221,12 +211,7 @@ export async function changeJobs(
   }
   if (all.length <= 1 && !all.some((job) => asksFirst(change, job))) return await run(all)
   const others = all.filter((job) => !isRisky(job))
-  const concerned = {
-    count: all.length,
-    seen: all,
-    withSteps: change === 'cancel' ? all.filter((job) => finishedStepsOf(job).length > 0).length : 0,
-    risky: all.length - others.length,
-  }
+  const concerned = { count: all.length, seen: all, risky: all.length - others.length }
   return questionOf(change, concerned, async (fields) => {
     if (change === 'retry') await refuseNewRisks(all)
     return await run(fields.has('risky') ? all : others)
@@ -238,7 +223,7 @@ export async function changeJobs(
  * than those counted.
  */
 export async function changeMatching(change: JobAction, queue: string, filter: Query): Promise<string | Question> {
-  const limit = change === 'run' ? String(maxChecked) : '1'
+  const limit = String({ run: maxChecked, cancel: maxJobsForWarning, retry: 1 }[change])
   const read = (query: Query) =>
     call<JobPage>('GET', pathOf(['jobs', queue], { ...filter, order: 'newest', limit, ...query }))
   const { jobs: seen, count = 0 } = await read({ count: 'true' })
@@ -248,11 +233,11 @@ export async function changeMatching(change: JobAction, queue: string, filter: Q
   const { count: messageWaits = 0 } =
     change === 'run' ? await read({ to, waitsForMessage: 'true', count: 'true', limit: '1' }) : {}
   const { count: risky = 0 } = change === 'retry' ? await read({ to, retryRisk: 'true', count: 'true' }) : {}
-  const { count: withSteps = 0 } =
-    change === 'cancel' ? await read({ to, hasFinishedSteps: 'true', count: 'true' }) : {}
+  const { count: withFinishedSteps = 0 } =
+    change === 'cancel' ? await read({ to, hasFinishedSteps: 'true', count: 'true', limit: '1' }) : {}
   return questionOf(
     change,
-    { count, seen, messageWaits, risky, withSteps, filter: { queue, ...filter } },
+    { count, seen, messageWaits, risky, withFinishedSteps, filter: { queue, ...filter } },
     async (fields) => {
       // A job may begin a wait for a message after the count.
       const waitsForMessage = change === 'run' && (messageWaits === 0 || fields.has('spare')) ? 'false' : undefined

@@ -1,7 +1,8 @@
 // Changes of a queue: pausing, settings and deleting.
 
+import { maxJobsForWarning, owingStates, removalRiskOfMany } from '../../common/begun-work.ts'
 import { type FailureTarget, targetOfText } from '../../common/failure-target.ts'
-import { go } from '../address.ts'
+import { go, type Query } from '../address.ts'
 import type { JobPage, QueueResponse } from '../node/answers.ts'
 import { call, pathOf } from '../node/call.ts'
 import { isTarget, names, quantity, settingText, sum, unsetText } from '../words.ts'
@@ -100,10 +101,23 @@ function settingOf(name: string, text: string, schema: SettingSchema): string | 
     : text
 }
 
+async function deletionRiskOf(queue: string): Promise<string | null> {
+  const read = (query: Query) => call<JobPage>('GET', pathOf(['jobs', queue], { ...query, count: 'true' }))
+  const pages: JobPage[] = []
+  let withFinishedSteps = 0
+  for (const state of owingStates) {
+    pages.push(await read({ state, limit: String(maxJobsForWarning) }))
+    withFinishedSteps += (await read({ state, limit: '1', hasFinishedSteps: 'true' })).count ?? 0
+  }
+  const isPartial = pages.some(({ jobs, count = 0 }) => jobs.length < count)
+  return removalRiskOfMany({ change: 'delete', seen: pages.flatMap(({ jobs }) => jobs), isPartial, withFinishedSteps })
+}
+
 export async function askToDeleteQueue(queue: string): Promise<Question> {
   const path = pathOf(['queues', queue])
   const { waiting, delayed, running, blocked, failed, done, cancelled } = await call<QueueResponse>('GET', path)
   const jobs = quantity(sum([waiting, delayed, running, blocked, failed, done, cancelled]), 'job')
+  const risk = await deletionRiskOf(queue)
   return {
     title: `Delete ${queue} and its ${jobs}?`,
     agree: 'Delete the queue',
@@ -111,6 +125,7 @@ export async function askToDeleteQueue(queue: string): Promise<Question> {
     body: (
       <>
         <p>Its jobs and settings are deleted, and running jobs are cancelled. This cannot be undone.</p>
+        {risk !== null && <p class="critical">{risk}</p>}
         <label class="field">
           Type the name of the queue
           <input name="name" autocomplete="off" required />

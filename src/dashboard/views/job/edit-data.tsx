@@ -1,6 +1,7 @@
 // The question that gives a job new data. Finished steps stay unless the person chooses otherwise, because a step that
 // runs again may charge a card again.
 
+import { hasBegunWork, startOverCaution } from '../../../common/begun-work.ts'
 import { retryRiskOf } from '../../../common/job-words.ts'
 import { prefixes } from '../../../common/workflow.ts'
 import type { ShownJob, TimelineItem, TransactionResponse } from '../../node/answers.ts'
@@ -16,7 +17,7 @@ export function editData(job: ShownJob): Question {
   if (!keepsDigits && /\d{16}|\de\+/.test(text))
     throw new Error('This browser would round the large numbers of this job: update it, or run `raft-sidecar edit`.')
   const isRetried = state === 'failed'
-  const hasSteps = job.timeline !== undefined || job.openChildren !== undefined
+  const hasSteps = job.timeline !== undefined || job.openChildren !== undefined || hasBegunWork(job)
   const risk = retryRiskOf(job)
   return {
     title: isRetried ? 'Edit the data and retry' : 'Edit the data',
@@ -79,6 +80,7 @@ function StepChoice({ job }: { readonly job: ShownJob }) {
         />
         <Names title="Messages that stay" items={messages} />
         {Boolean(openChildren) && <p>Its open children are cancelled.</p>}
+        {hasBegunWork(job) && <p>{startOverCaution}</p>}
       </div>
     </fieldset>
   )

@@ -374,10 +374,12 @@ test('"Retry" leaves out jobs with an onFailure job, unless the person chooses t
   await until(async () => (await statesOf('refunded')).a === 'waiting')
 })
 
-test('"Cancel" names the finished steps of one job, and counts such jobs among many', { skip }, async (t) => {
+test('"Cancel" and "Delete" name the begun work of one job, and count such jobs among many', { skip }, async (t) => {
   const queue = client.queue('dropped')
   await queue.add(1, { id: 'a', meta: { 'step:charge': {}, 'step:reserve': {} } })
   await queue.add(1, { id: 'b' })
+  await queue.add(1, { id: 'pinned', meta: { 'path!': { version: 1 } } })
+  await queue.add(1, { id: 'tried', meta: { 'step#pay': { attempts: 1 } } })
   const page = await open(t, 'queues/dropped/jobs?state=waiting')
   const says = async (button: string, text: string) => {
     await press(page, button)
@@ -385,12 +387,30 @@ test('"Cancel" names the finished steps of one job, and counts such jobs among m
     await press(page, 'Back')
     await page.locator('dialog').waitFor({ state: 'detached' })
   }
-  await says('Cancel: all that match…', 'The finished steps of 1 job stay done.')
+  await says('Cancel: all that match…', '3 jobs have begun work that may have taken effect.')
   await page.getByLabel('Select all on this page').check()
-  await says('Cancel: 2 selected', 'The finished steps of 1 job stay done.')
-  await show(page, 'queues/dropped/jobs/a')
-  await page.getByRole('heading', { name: 'a', exact: true }).waitFor()
-  await says('Cancel…', 'These finished steps stay done: charge, reserve.')
+  await says('Cancel: 4 selected', '3 jobs have begun work that may have taken effect.')
+  for (const [id, button, text] of [
+    ['a', 'Cancel…', 'These finished steps stay done: charge, reserve.'],
+    ['tried', 'Cancel…', 'may have taken effect: pay.'],
+    ['pinned', 'Cancel…', 'a step may have taken effect without being saved'],
+    ['pinned', 'Edit data…', 'add a new job with a new id'],
+  ] as const) {
+    await show(page, `queues/dropped/jobs/${id}`)
+    await page.getByRole('heading', { name: id, exact: true }).waitFor()
+    await says(button, text)
+  }
+  await show(page, 'queues/dropped')
+  await says('Delete…', '3 jobs have begun work that may have taken effect. Deleting undoes no step.')
+
+  const charges = client.queue('charging')
+  await charges.add(1, { id: 'first' })
+  charges.work((_, { step, signal }) => step('charge', () => once(signal, 'abort')), { stopOnSignals: false })
+  await until(async () => (await charges.info()).running === 1)
+  await show(page, 'queues/charging/jobs/first')
+  await page.getByRole('heading', { name: 'first', exact: true }).waitFor()
+  await says('Cancel…', 'The job is running, and its work in progress may take effect.')
+  await charges.delete()
 })
 
 test('"Edit and retry" repeats only the failed step, unless the person starts over', { skip }, async (t) => {
@@ -413,6 +433,7 @@ test('"Edit and retry" repeats only the failed step, unless the person starts ov
     await press(page, 'Edit and retry…')
     for (const text of [/with the new data: ship$/, /not run again: charge$/, /all its effects: charge, ship$/])
       await sees(page, text)
+    await sees(page, /Steps that have never run may run too.*idempotency key/)
     await page.getByLabel('Data, as JSON').fill('"Leeds"')
     if (choice !== null) await page.getByLabel(choice).check()
     await agree(page, 'Save and retry', choice === null ? 'Its finished steps are kept.' : 'It starts over.')
