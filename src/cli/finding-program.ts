@@ -86,12 +86,20 @@ export function addFindingCommands({ command, timed, call }: Builders, { confirm
         'only jobs in this state, instead of all unfinished jobs; `--state done` alone also frees the ids of ended jobs',
       ).choices(shownStates),
     )
-    .addHelpText('after', `\n${cancelUndoesNothing}`)
+    .addHelpText(
+      'after',
+      `\n${cancelUndoesNothing}\n` +
+        'In a terminal, it asks first if a job runs, or has begun steps and is not done. In a script, it warns.',
+    )
     .addHelpText(
       'after',
       examples('cancel mails welcome-7', 'cancel mails --state waiting', 'cancel mails --group customer-7'),
     )
-    .action(call(cancel))
+    .action(
+      call((client, queue: string, id: string | undefined, options: AllOptions) =>
+        cancel(client, queue, id, { ...options, confirm, stderr }),
+      ),
+    )
 
   command('follow', 'print the events of a queue until you interrupt it, or those of one job until it has ended')
     .argument('<queue>', 'name of the queue', parseName)

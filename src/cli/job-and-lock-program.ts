@@ -12,7 +12,7 @@ import type { WorkFlags } from './commands/work.ts'
 import type { CliEnvironment } from './environment.ts'
 import { parseDurationMs, parseName, parsePriority, parseSlots, parseUrl } from './input.ts'
 import { lazy } from './lazy.ts'
-import type { Printout } from './sidecar-call.ts'
+import type { OutputOptions, Printout } from './sidecar-call.ts'
 
 const { enqueue } = lazy(() => import('./commands/enqueue.ts'))
 const { editJob, showJob } = lazy(() => import('./commands/job-record.ts'))
@@ -162,7 +162,11 @@ ${examples(`send orders order-7 paid '{"cents":990}'`, 'send orders order-7 paid
     .argument('<name>', 'name of the queue', parseName)
     .option('--confirm <name>', 'the name again; without it, the command only says what would be lost')
     .addHelpText('after', examples('delete-queue mails --confirm mails'))
-    .action(call(deleteQueue))
+    .action(
+      call((client, name: string, options: Parameters<typeof deleteQueue>[2] & OutputOptions) =>
+        deleteQueue(client, name, options, { ...options, confirm: environment.confirm, stderr: environment.stderr }),
+      ),
+    )
 
   timed('job', 'show one job, with its data, progress, steps, waits, messages and result, and each attempt')
     .argument('<queue>', 'name of the queue', parseName)
@@ -178,6 +182,10 @@ ${examples(`send orders order-7 paid '{"cents":990}'`, 'send orders order-7 paid
     .option('--priority <number>', 'jobs with a higher number start first', parsePriority)
     .option('--delay <duration>', 'start after this time; 0s is now; a workflow moves only its earliest wait')
     .addOption(new Option('--at <time>', `start at this time, ${timeHelp}`).conflicts('delay'))
+    .addHelpText(
+      'after',
+      '\nIn a terminal, --data asks first if it starts a workflow over. In a script, it warns, and continues.',
+    )
     .addHelpText(
       'after',
       examples(`edit mails welcome-7 --data '{"to":"new@example.com"}'`, 'edit mails welcome-7 --delay 0s'),

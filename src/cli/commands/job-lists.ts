@@ -1,5 +1,6 @@
 // The commands that find jobs, follow them, and repair them.
 
+import { removalRiskOf } from '../../common/begun-work.ts'
 import {
   cancelUndoesNothing,
   finishedStepsOf,
@@ -20,13 +21,13 @@ import {
   SidecarError,
 } from '../../js/client/client.ts'
 import type { CliEnvironment } from '../environment.ts'
-import { cliExitCodes } from '../exit-codes.ts'
-import { CliFailure, usageError } from '../failure.ts'
+import { usageError } from '../failure.ts'
 import { toJson } from '../number-text.ts'
-import type { OutputOptions, Printed } from '../sidecar-call.ts'
+import type { Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
 import { givenFilter, lacksFilter } from './job-filters.ts'
+import { agreeTo, notConfirmed, type RiskOptions, surveyRemoval } from './job-risks.ts'
 import { counted, emptyHint, isEmpty, noJob } from './queues.ts'
 import { table } from './table.ts'
 import { endText, jobErrorText, nextWait, waitsText, waitText } from './workflow-words.ts'
@@ -46,7 +47,7 @@ export interface AllOptions extends FilterOptions {
   readonly all?: true
 }
 
-type RetryOptions = AllOptions & OutputOptions & Pick<CliEnvironment, 'confirm' | 'stderr'>
+type RetryOptions = AllOptions & RiskOptions
 
 export async function* listJobs(client: Client, name: string, options: ListOptions): AsyncGenerator<Printed> {
   const { state, order, limit = Number.POSITIVE_INFINITY, timeout: timeoutMs } = options
@@ -110,29 +111,17 @@ export async function retry(client: Client, name: string, id: string | undefined
  * Retries one job. If its failure may have been compensated, such as by a refund, a person must confirm first, and a
  * script gets a warning.
  */
-async function retryOne(
-  queue: Queue,
-  id: string,
-  { timeout, json, confirm, stderr, retryRisk }: RetryOptions,
-): Promise<JobCount> {
-  const call = { timeoutMs: timeout }
+async function retryOne(queue: Queue, id: string, options: RetryOptions): Promise<JobCount> {
+  const call = { timeoutMs: options.timeout }
   const job = await queue.get(id, call)
   const risk = job && retryRiskOf(job)
-  if (risk && retryRisk === false)
-    throw new CliFailure(cliExitCodes.refused, 'not-confirmed', `${risk} Nothing was changed`)
-  if (risk && confirm !== null && !(await confirm(`${risk} Continue?`)))
-    throw new CliFailure(cliExitCodes.refused, 'not-confirmed', 'Nothing was changed')
-  const answer = await queue.retry(id, call).catch((error) => {
+  if (risk && options.retryRisk === false) throw notConfirmed(`${risk} Nothing was changed`)
+  await agreeTo(risk, options)
+  return await queue.retry(id, call).catch((error) => {
     const advice = job && error instanceof SidecarError && error.code === 'job-not-failed' && insteadOfRetry(job)
     if (advice) error.message = `Cannot retry the job ${oneLine(id)} of ${queue.name}: ${advice}`
     throw error
   })
-  if (risk && confirm === null) stderr(warningLine(risk, json))
-  return answer
-}
-
-function warningLine(warning: string, json = false): string {
-  return `${json ? JSON.stringify({ warning }) : `Warning: ${warning}`}\n`
 }
 
 /** Returns advice on what to do instead of a retry, for a delayed job or a held (paused) workflow. Otherwise null. */
@@ -154,7 +143,7 @@ function insteadOfRetry(job: JobInfo): string | null {
 async function agreedRetries(
   queue: Queue,
   filter: JobFilter & { readonly timeoutMs: number },
-  { confirm, stderr, json }: RetryOptions,
+  asking: RiskOptions,
 ): Promise<JobFilter> {
   if (filter.hasFailureJob || filter.state === 'delayed') return filter
   // A node of an earlier release knows only the second filter, or neither.
@@ -167,20 +156,15 @@ async function agreedRetries(
       if (!lacksFilter(error, risk)) throw error
     })
     if (count === undefined) continue
-    const warning = retryRiskOfMany(`${counted(count, 'job')} of ${queue.name}`)
-    const advice = `To leave out such jobs, add ${flag}`
-    if (confirm === null) {
-      if (count > 0) stderr(warningLine(`${warning} ${advice}`, json))
-      return filter
-    }
-    if (count === 0) {
+    if (count === 0 && asking.confirm !== null) {
       // No job needs confirmation now, but a job may fail before the retry. So filter out jobs with a risk. Queues
       // without `onFailure` keep the faster, unfiltered retry.
       const { settings } = await queue.info({ timeoutMs: filter.timeoutMs })
       return settings.onFailure ? { ...filter, [risk]: false } : filter
     }
-    if (await confirm(`${warning} Continue?`)) return filter
-    throw new CliFailure(cliExitCodes.refused, 'not-confirmed', `Nothing was changed. ${advice}`)
+    const warning = count === 0 ? null : retryRiskOfMany(`${counted(count, 'job')} of ${queue.name}`)
+    await agreeTo(warning, asking, `To leave out such jobs, add ${flag}`)
+    return filter
   }
   return filter
 }
@@ -225,11 +209,16 @@ async function agreedFilter(queue: Queue, filter: JobFilter, confirm: CliEnviron
   const jobs = count === undefined ? 'these jobs' : counted(count, 'job')
   if (await confirm(`This can time out the wait for a message in ${jobs} of ${queue.name}. Continue?`)) return filter
   const message = 'Nothing was changed. To leave out the jobs that wait for a message, add --no-waits-for-message'
-  throw new CliFailure(cliExitCodes.refused, 'not-confirmed', message)
+  throw notConfirmed(message)
 }
 
 /** Runs `raft-sidecar cancel`: cancels the job `id`, or all jobs that match the filters. Ended jobs are deleted. */
-export async function cancel(client: Client, name: string, id: string | undefined, options: FilterOptions) {
+export async function cancel(
+  client: Client,
+  name: string,
+  id: string | undefined,
+  options: FilterOptions & RiskOptions,
+) {
   requireOneChoice(id, options, '--state')
   const { state } = options
   const queue = client.queue(name)
@@ -238,6 +227,14 @@ export async function cancel(client: Client, name: string, id: string | undefine
   if (id !== undefined) {
     const job = await queue.get(id, call)
     if (job === null) throw noJob(name, id)
+    const risk = removalRiskOf(job)
+    await agreeTo(risk, options)
+    if (risk !== null && options.confirm !== null) {
+      // A person may take minutes. If the job has ended meanwhile, the same call would delete it instead.
+      const now = await queue.get(id, call)
+      if (now !== null && verbFor(now.state) !== verbFor(job.state))
+        throw notConfirmed(`Nothing was changed, because the job is now ${now.state}`)
+    }
     const answer = await queue.remove(id, call)
     const text = `${verbFor(job.state)} the ${job.state} job ${oneLine(id)} of ${name}`
     if (endedStates.includes(job.state)) return { json: answer, text }
@@ -248,7 +245,8 @@ export async function cancel(client: Client, name: string, id: string | undefine
     return { json: { ...answer, finishedSteps }, text: `${text}\n${oneLine(stepsStayText(finishedSteps))}${started}` }
   }
   const filter = { ...givenFilter(options), ...call }
-  const withFinishedSteps = await countWithSteps(queue, filter)
+  const { risk, withFinishedSteps } = await surveyRemoval(queue, state === 'failed' ? 'delete' : 'cancel', filter)
+  await agreeTo(risk, options)
   const stay = `${counted(withFinishedSteps, 'job')} had finished steps, which stay done. ${cancelUndoesNothing}`
   const printed = (json: JobCount, text: string) =>
     withFinishedSteps === 0 ? { json, text } : { json: { ...json, withFinishedSteps }, text: `${text}\n${stay}` }
@@ -264,19 +262,6 @@ export async function cancel(client: Client, name: string, id: string | undefine
   const what = keptIds > 0 ? `${jobs} or kept id${answer.count === 1 ? '' : 's'}` : jobs
   const reuse = keptIds > 0 ? '. Jobs with these ids can be added again' : ''
   return printed(answer, `${verbFor(state)} ${what} of ${name}${reuse}${left}`)
-}
-
-/** Counts the unfinished jobs that match, and have finished a step. A node that cannot count must still cancel. */
-async function countWithSteps(queue: Queue, filter: JobFilter): Promise<number> {
-  let count = 0
-  try {
-    for (const state of ['waiting', 'delayed', 'blocked', 'running'] as const)
-      if ((filter.state ?? state) === state) count += await queue.count({ ...filter, state, hasFinishedSteps: true })
-  } catch (error) {
-    const isBusy = error instanceof SidecarError && error.code === 'too-many-streams'
-    if (!isBusy && !lacksFilter(error, 'hasFinishedSteps')) throw error
-  }
-  return count
 }
 
 /** Yields the events of a queue. With `id`, yields only that job's events, and stops when the job ends. */

@@ -1,5 +1,6 @@
 // `job` shows the whole record of one job, and `edit` changes it.
 
+import { startOverRiskOf } from '../../common/begun-work.ts'
 import { failureJobFilter, failureJobMissing, isFailureJobOf } from '../../common/failure-job.ts'
 import { targetText } from '../../common/failure-target.ts'
 import { heldRunOf, retryRiskOf } from '../../common/job-words.ts'
@@ -10,15 +11,16 @@ import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
 import { given, readData } from '../input.ts'
 import { toJson } from '../number-text.ts'
-import type { Printed } from '../sidecar-call.ts'
+import type { OutputOptions, Printed } from '../sidecar-call.ts'
 import { columns, oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
+import { agreeTo } from './job-risks.ts'
 import { flagOf } from './queue-settings.ts'
 import { noJob } from './queues.ts'
 import { fieldLines, table } from './table.ts'
 import { timelineRows, waitsText } from './workflow-words.ts'
 
-export interface EditOptions extends TimeoutOption {
+export interface EditOptions extends TimeoutOption, OutputOptions {
   readonly data?: string
   readonly keepSteps?: true
   readonly priority?: number
@@ -66,17 +68,22 @@ export async function editJob(
   client: Client,
   queue: string,
   id: string,
-  { data, keepSteps, priority, delay, at, timeout }: EditOptions,
-  { stdin }: CliEnvironment,
+  { data, keepSteps, priority, delay, at, timeout, json }: EditOptions,
+  { stdin, confirm, stderr }: CliEnvironment,
 ): Promise<Printed> {
   if (keepSteps && data === undefined)
     throw usageError('--keep-steps needs --data: without new data, the steps stay anyway')
-  const value = data === undefined ? undefined : await readData(data, stdin, 'The data')
-  const changes = given({ data: value, keepSteps, priority, delay, at })
-  if (Object.keys(changes).length === 0)
+  if ([data, priority, delay, at].every((change) => change === undefined))
     throw usageError('Say what to change: give --data, --priority, --delay or --at')
+  const read = async () => (data === undefined ? undefined : await readData(data, stdin, 'The data'))
+  // Typed data ends the terminal's input, so the question must come first.
+  const isTyped = data === '-' && confirm !== null
+  const value = isTyped ? undefined : await read()
   const jobs = client.queue(queue)
   const before = data === undefined || keepSteps ? null : await jobs.get(id, { timeoutMs: timeout })
+  const asking = { confirm, stderr, ...given({ json }) }
+  await agreeTo(before && startOverRiskOf(before), asking, 'To keep the finished steps, add --keep-steps')
+  const changes = given({ data: isTyped ? await read() : value, keepSteps, priority, delay, at })
   await jobs.update(id, changes, { timeoutMs: timeout })
   return { json: { queue, id }, text: `Changed the job ${oneLine(id)} of ${queue}${clearedStepsText(before)}` }
 }

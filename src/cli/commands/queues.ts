@@ -8,6 +8,7 @@ import { CliFailure, usageError } from '../failure.ts'
 import { given } from '../input.ts'
 import type { Printed } from '../sidecar-call.ts'
 import type { TimeoutOption } from './commands.ts'
+import { agreeTo, type RiskOptions, surveyRemoval } from './job-risks.ts'
 import { givenSettings, settingLines } from './queue-settings.ts'
 import { size } from './status-screen.ts'
 import { fieldLines, table } from './table.ts'
@@ -73,12 +74,17 @@ export async function deleteQueue(
   client: Client,
   name: string,
   { confirm, timeout }: TimeoutOption & { readonly confirm?: string },
+  asking: RiskOptions,
 ): Promise<Printed> {
   const queue = client.queue(name)
+  const { risk } = await surveyRemoval(queue, 'delete', { timeoutMs: timeout })
   if (confirm !== name) {
     const lost = `its settings, its kept ids and its jobs: ${jobCounts(await queue.info({ timeoutMs: timeout }))}`
-    throw usageError(`Deleting the queue ${name} deletes ${lost}. To do so, add --confirm ${name}`)
+    throw usageError(
+      `Deleting the queue ${name} deletes ${lost}. ${risk ? `${risk} ` : ''}To do so, add --confirm ${name}`,
+    )
   }
+  await agreeTo(risk, asking)
   const answer = await queue.delete({ timeoutMs: timeout })
   if (answer.existed) return { json: answer, text: `Deleted the queue ${name}. Its workers and schedules stay` }
   throw new CliFailure(cliExitCodes.notFound, 'queue-not-found', `The queue ${name} does not exist`)

@@ -1,0 +1,156 @@
+// What `cancel`, `edit` and `delete-queue` say before they forget or repeat the work of a job.
+
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { it, type TestContext } from 'node:test'
+import { until } from '../../../../../scripts/harness/until.ts'
+import { createClient, JobError, type Queue } from '../../../../../src/js/client/client.ts'
+import { runAt } from '../../../../tools/cli/command-line.ts'
+import { useNode } from '../../../../tools/cli/real-node.ts'
+
+const { cluster, run } = useNode()
+const url = () => cluster().get('n1').apiUrl
+type Handler = Parameters<Queue['work']>[0]
+let queues = 0
+
+/** Returns a new queue whose job `w` has begun its handler, and has this state. */
+async function queueWith(t: TestContext, state: string, handler: Handler, version?: number) {
+  const client = createClient({ url: url(), onError: () => {} })
+  const queue = client.queue(`q${++queues}`)
+  t.after(async () => {
+    await queue.delete()
+    await client.close()
+  })
+  queue.work(handler, { stopOnSignals: false, onError: () => {}, ...(version && { version }) })
+  await queue.add(1, { id: 'w', group: 'g' })
+  await until(async () => {
+    const job = await queue.get('w')
+    return job?.state === state && (version === undefined || job.workflowVersion === version)
+  })
+  return queue
+}
+
+function failForGood(): never {
+  throw new JobError('no', { retryIn: 'never' })
+}
+
+const charging: Handler = (_, { step, signal }) => step('charge', () => once(signal, 'abort'))
+const owingRefund: Handler = async (_, { step }) => {
+  await step('charge', () => {})
+  await step('ship', failForGood, { attempts: 1 }).catch(() => step('refund', failForGood, { attempts: 1 }))
+}
+const inBackoff: Handler = (_, { step }) => step('pay', () => assert.fail(), { attempts: 2, minBackoff: '1h' })
+
+/** Runs the command in a terminal that refuses, in one that agrees, and in scripts. `output` is that of 0.10. */
+async function assertWarns(create: () => Promise<Queue>, line: string, risk: RegExp, output: RegExp, json: object) {
+  const argsFor = ({ name }: Queue) => line.replaceAll('QUEUE', name).split(' ')
+  const versionIn = async (queue: Queue) => (await queue.get('w'))?.version
+  let queue = await create()
+  const before = await versionIn(queue)
+  for (const agrees of [false, true]) {
+    const questions: string[] = []
+    const { exitCode, stderr } = await runAt(url(), argsFor(queue), {
+      async confirm(question) {
+        questions.push(question)
+        return agrees
+      },
+    })
+    assert.equal(questions.length, 1)
+    assert.match(questions.join(), risk)
+    assert.match(stderr, agrees ? /^$/ : /^raft-sidecar: Nothing was changed/)
+    assert.deepEqual([exitCode === 0, (await versionIn(queue)) !== before], [agrees, agrees])
+  }
+
+  const plain = await run(...argsFor(await create()))
+  assert.equal(plain.exitCode, 0)
+  assert.match(plain.stdout, output)
+  assert.match(plain.stderr, /^Warning: .*\n$/)
+  assert.match(plain.stderr, risk)
+  queue = await create()
+  const script = await run(...argsFor(queue), '--json')
+  assert.deepEqual([script.exitCode, JSON.parse(script.stdout.replace(queue.name, 'QUEUE'))], [0, json])
+  assert.match(JSON.parse(script.stderr).warning, risk)
+}
+
+for (const version of [1, undefined]) {
+  it(`\`cancel\` warns during the first step of a worker with the version ${version}`, async (t) => {
+    const create = () => queueWith(t, 'running', charging, version)
+    const one = /^Cancelled the running job w of \w+\n$/
+    await assertWarns(create, 'cancel QUEUE w', /is running, and its work .* may take effect/, one, { existed: true })
+    const many = /^Cancelled 1 job of \w+\n$/
+    await assertWarns(create, 'cancel QUEUE --group g', /1 job has begun work.*Cancelling undoes/, many, { count: 1 })
+  })
+}
+
+it('`cancel` counts a job whose only step has failed', async (t) => {
+  const create = () => queueWith(t, 'delayed', inBackoff, 1)
+  const output = /^Cancelled 1 delayed job of \w+\n$/
+  await assertWarns(create, 'cancel QUEUE --state delayed', /1 job has begun work/, output, { count: 1 })
+})
+
+it('every deletion of a failed workflow says that its refund may be owed', async (t) => {
+  const create = () => queueWith(t, 'failed', owingRefund, 1)
+  const steps = /stay done: charge\. .*taken effect: (ship, refund|refund, ship)\. .*such as a refund, never runs/
+  await assertWarns(create, 'cancel QUEUE w', steps, /^Deleted the failed job w of \w+\n$/, { existed: true })
+  const risk = /1 job has begun work.*such as a refund, never runs/
+  await assertWarns(create, 'cancel QUEUE --state failed', risk, /^Deleted 1 failed job of \w+\n$/, { count: 1 })
+  await assertWarns(create, 'delete-queue QUEUE --confirm QUEUE', risk, /^Deleted the queue/, { existed: true })
+  assert.match((await run('delete-queue', (await create()).name)).stderr, risk)
+})
+
+it('`edit --data` warns of the steps that run again, of those that never ran, and of the same id', async (t) => {
+  const create = () => queueWith(t, 'failed', owingRefund, 1)
+  const risk = /may run again: charge, (ship, refund|refund, ship)\. .*never run.*idempotency key.*with a new id/
+  const output = /^Changed the job w of \w+\nWithout --keep-steps, .* run again: charge\n$/
+  await assertWarns(create, 'edit QUEUE w --data 2', risk, output, { queue: 'QUEUE', id: 'w' })
+})
+
+it('`edit --data -` asks before it reads the terminal to its end', async (t) => {
+  const queue = await queueWith(t, 'failed', owingRefund, 1)
+  const order: string[] = []
+  await runAt(url(), ['edit', queue.name, 'w', '--data', '-'], {
+    confirm: async () => order.push('asked') > 0,
+    stdin: (async function* () {
+      order.push('read')
+      yield Buffer.from('2')
+    })(),
+  })
+  assert.deepEqual([order, (await queue.get('w'))?.data], [['asked', 'read'], 2])
+})
+
+it('`cancel` does not delete a job that has failed while the question was open', async (t) => {
+  const queue = await queueWith(t, 'delayed', inBackoff, 1)
+  const { stderr } = await runAt(url(), ['cancel', queue.name, 'w'], {
+    async confirm() {
+      await queue.update('w', { delay: 0 })
+      return await until(async () => (await queue.get('w'))?.state === 'failed')
+    },
+  })
+  assert.match(stderr, /Nothing was changed, because the job is now failed/)
+  assert.equal((await queue.get('w'))?.state, 'failed')
+})
+
+it('a change that loses no work neither asks nor warns', async (t) => {
+  const plain = () => queueWith(t, 'failed', failForGood)
+  const pausing = () => queueWith(t, 'delayed', () => Promise.reject(new JobError('later', { retryIn: '1h' })))
+  const done = () => queueWith(t, 'done', (_, { step }) => step('charge', () => {}))
+  const owing = () => queueWith(t, 'failed', owingRefund, 1)
+  for (const [create, line] of [
+    [plain, 'cancel QUEUE w'],
+    [plain, 'cancel QUEUE --state failed'],
+    [plain, 'edit QUEUE w --data 2'],
+    [plain, 'delete-queue QUEUE --confirm QUEUE'],
+    [pausing, 'cancel QUEUE w'],
+    [pausing, 'cancel QUEUE --group g'],
+    [done, 'cancel QUEUE w'],
+    [done, 'cancel QUEUE --state done'],
+    [owing, 'cancel QUEUE --group g'],
+    [owing, 'edit QUEUE w --data 2 --keep-steps'],
+  ] as const) {
+    for (const confirm of [null, () => assert.fail(line)]) {
+      const args = line.replaceAll('QUEUE', (await create()).name).split(' ')
+      const { exitCode, stderr } = await runAt(url(), args, { confirm })
+      assert.deepEqual([line, exitCode, stderr], [line, 0, ''])
+    }
+  }
+})
