@@ -13,11 +13,22 @@ const code = /^## Parallel work$.*?^```js\n(.*?)^```$/ms.exec(page)?.[1] ?? asse
 /** The number of times that each call fails. Three use up its attempts, so a refund then needs the operator. */
 type Failures = Record<string, number>
 
-/** Runs one order to its end. With `losesAnswers`, the provider carries out the calls that fail. */
-async function order(t: TestContext, failures: Failures, { losesAnswers = false, isCalledOff = false }) {
-  const { queue, add, pass, overlaps } = start(t)
+/**
+ * Runs one order to its end. With `losesAnswers`, the provider carries out the calls that fail. With `isLate`, it does
+ * so five minutes later.
+ */
+async function order(
+  t: TestContext,
+  failures: Failures,
+  { losesAnswers = false, isLate = false, isCalledOff = false },
+) {
+  const { queue, add, pass, wake, overlaps } = start(t)
   const left = { ...failures }
   const effects = new Set<string>()
+  const late: (() => unknown)[] = []
+  const carryOutLate = () => {
+    for (const carryOut of late.splice(0)) carryOut()
+  }
   const provider = {
     charge: () => void effects.add('charged'),
     reserve: () => void effects.add('reserved'),
@@ -30,6 +41,7 @@ async function order(t: TestContext, failures: Failures, { losesAnswers = false,
     if (isCalledOff && name === 'charge') await queue.send('a', 'call-off')
     if (!left[name]) return carryOut()
     if (losesAnswers) carryOut()
+    if (isLate) late.push(carryOut)
     throw new Error(`${left[name]--} failures were left`)
   }
   const shop = Object.fromEntries(Object.entries(provider).map(([name, carryOut]) => [name, callOf(name, carryOut)]))
@@ -37,11 +49,15 @@ async function order(t: TestContext, failures: Failures, { losesAnswers = false,
   await add()
   let retries = 0
   const result = await until('the order to be done', async () => {
-    const { state, result } = (await queue.get('a')) ?? assert.fail()
-    if (state === 'delayed') await pass(1000)
+    const { state, result, waits } = (await queue.get('a')) ?? assert.fail()
+    const wait = state === 'delayed' ? waits?.[0] : undefined
+    const sleepMs = wait?.kind === 'sleep' ? Date.parse(String(wait.until)) - Date.parse(wait.startedAt) : 0
+    if (sleepMs > 5 * 60_000) carryOutLate()
+    if (state === 'delayed') await (sleepMs > 0 ? wake() : pass(1000))
     if (state === 'failed') retries += (await queue.retry('a')).count
     return state === 'done' && result
   })
+  carryOutLate()
   assert.deepEqual([...effects].sort(), result === 'shipped' ? ['charged', 'reserved', 'shipped'] : [])
   const needsOperator = failures.hasShipped ?? (result !== 'shipped' && (failures.refund ?? failures.release))
   assert.deepEqual([retries, overlaps], [needsOperator ? 1 : 0, []])
@@ -64,6 +80,9 @@ for (const [failures, ifRefused, ifLost] of cases) {
   })
   test(`an order with the lost answers ${JSON.stringify(failures)} is ${ifLost}`, async (t) => {
     assert.equal((await order(t, failures, { losesAnswers: true })).result, ifLost)
+  })
+  test(`an order with the calls ${JSON.stringify(failures)} carried out after their timeout is ${ifLost}`, async (t) => {
+    assert.equal((await order(t, failures, { isLate: true })).result, ifLost)
   })
 }
 
