@@ -13,7 +13,14 @@ export const oldestRelease = '0.4.0'
 const subject = `release: version ${oldestRelease}`
 
 /** The newest cluster version that each release supports. */
-export const versionOfRelease = { '0.5.0': 9, '0.6.0': 10, '0.7.0': 11, '0.8.0': 12, '0.9.0': 13 } as const
+export const versionOfRelease = {
+  '0.5.0': 9,
+  '0.6.0': 10,
+  '0.7.0': 11,
+  '0.8.0': 12,
+  '0.9.0': 13,
+  '0.10.0': 14,
+} as const
 
 /** The released commit of each cluster version. */
 const releasedCommits: Readonly<Record<number, string>> = {

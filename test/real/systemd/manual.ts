@@ -14,6 +14,7 @@ const pages = [
   'operate/members.md',
   'operate/other-tools.md',
   'operate/security.md',
+  'operate/troubleshooting.md',
   'operate/tutorial.md',
   'operate/upgrading.md',
   'webhooks/leadership.md',
@@ -37,6 +38,12 @@ export function stepsOf(heading: string): readonly { readonly place: string; rea
   const rows = [...sectionOf(sections, heading).matchAll(/^\| \d+ \| (.+?) \| `(.+)` \|$/gm)]
   assert.ok(rows.length > 0, `"${heading}" has no table of steps`)
   return rows.map(([, place = '', command = '']) => ({ place, command }))
+}
+
+/** The first command within the sentences of a section that contains these words. */
+export function commandIn(heading: string, words: string): string {
+  const commands = sectionOf(sections, heading).match(/(?<=`)(sudo|raft-sidecar) [^`]*(?=`)/g)
+  return commands?.find((command) => command.includes(words)) ?? assert.fail(`"${heading}" has no command "${words}"`)
 }
 
 export function yamlOf(heading: string): string {

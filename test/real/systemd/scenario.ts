@@ -7,6 +7,7 @@ import { checkCertificates, checkExpiry } from './groups/certificates.ts'
 import { checkChosenFiles } from './groups/chosen-files.ts'
 import { checkDeployments } from './groups/deployments.ts'
 import { checkDisks } from './groups/disks.ts'
+import { checkEmergencies } from './groups/emergencies.ts'
 import { checkFaults } from './groups/faults.ts'
 import { checkLostMachines, checkLostMajority, checkRestores } from './groups/going-back.ts'
 import { checkHardened } from './groups/hardened.ts'
@@ -37,6 +38,7 @@ const groups: Readonly<Record<string, Group>> = {
   'Stops, hangs and a power failure': checkFaults,
   'Rotate tokens and the secret': checkRotations,
   'A signed listener': checkSignedListener,
+  Troubleshooting: checkEmergencies,
   'Redirect to the leader': checkRedirects,
   'Use certificates': checkCertificates,
   'Expired certificates': checkExpiry,

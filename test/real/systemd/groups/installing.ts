@@ -1,7 +1,10 @@
 // The ordinary days of a cluster: it is installed, gets other settings, is upgraded, and is removed.
 
 import assert from 'node:assert/strict'
+import { versionOfRelease } from '../../../../scripts/harness/previous-release.ts'
+import { version } from '../../../../src/common/package.ts'
 import { checkClosed } from '../machines/access.ts'
+import { deb, debOf } from '../machines/releases.ts'
 import type { World } from '../world.ts'
 import { checkRemoved, checkUndisturbed, nextRelease } from './packages.ts'
 
@@ -119,8 +122,20 @@ export async function checkSecondService(world: World): Promise<void> {
 
 export async function checkUpgrade(world: World): Promise<void> {
   const [n1] = world.machines
+  const assertRelease = async (release: string) => {
+    for (const { address } of world.members)
+      assert.ok((await (await fetch(`http://${address}:4002/metrics`)).text()).includes(`version="${release}"`))
+  }
   await world.paste(nextRelease)
+  await world.giveOperator(await debOf(versionOfRelease['0.10.0']), deb)
   await world.install()
+  await world.smoothStep('Upgrade from the previous release', async () => {
+    await assertRelease('0.10.0')
+    await world.giveOperator(world.pathOf(deb))
+    await world.follow('Upgrade')
+    await assertRelease(version)
+    await world.hasNothingToDo()
+  })
   await world.smoothStep('A package alone restarts nothing', async () => {
     await n1.receive(`${world.operator.directory}/next.deb`)
     await checkUndisturbed(n1, () => n1.sh('dpkg -i /root/next.deb'))
@@ -128,8 +143,7 @@ export async function checkUpgrade(world: World): Promise<void> {
   await world.smoothStep('Upgrade', async () => {
     world.file.package = 'next.deb'
     await world.follow('Upgrade')
-    for (const { address } of world.members)
-      assert.match(await (await fetch(`http://${address}:4002/metrics`)).text(), /version="99\.0\.0"/)
+    await assertRelease('99.0.0')
     await world.hasNothingToDo()
   })
   await world.clients.stop()
