@@ -2,7 +2,7 @@
 // listener with a database of its own.
 
 import assert from 'node:assert/strict'
-import { until } from '../../../../scripts/harness/until.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Machine } from '../machines/machine.ts'
 import { commandIn } from '../manual.ts'
 import type { World } from '../world.ts'
@@ -63,12 +63,17 @@ export async function checkEmergencies(world: World): Promise<void> {
     await checkWell(world, prices)
   })
   await world.step('A full disk', async () => {
+    const heading = 'A disk is full'
     await n2.sh(`cat /dev/zero >${filler} || true`)
     for (let count = 0; count < 5; count++) await propose({ item: 'tea', price: 3, note: 'x'.repeat(50_000) })
     await setPrice('rice', 2)
     await untilReported(n2, /(disk\b.*\bfull)/)
-    assert.match(await n2.sh(commandIn('A disk is full', 'df')), /^disk .* \/var\/lib\/private$/m)
+    assert.match(await n2.sh(commandIn(heading, 'df')), /^disk .* \/var\/lib\/private$/m)
+    await untilReported(n2, /(log no longer has)/)
     await n2.sh(`rm ${filler}`)
+    await n1.sh('raft-sidecar status --wait 3m --delivered')
+    await n2.write('/root/copy.json', await n1.sh(`cat ${database}`))
+    await n2.sh(`${commandIn(heading, 'stop')} && cp /root/copy.json ${database} && ${commandIn(heading, 'start')}`)
     await checkWell(world, prices)
   })
   await world.step('A wrong write', async () => {
@@ -87,12 +92,16 @@ export async function checkEmergencies(world: World): Promise<void> {
   })
 }
 
-/** Returns the first group of the pattern, once the status of the machine has it. */
-function untilReported(machine: Machine, pattern: RegExp): Promise<string> {
-  return until(
-    `${machine.name} to report ${pattern}`,
-    async () => pattern.exec((await machine.sh('raft-sidecar status || true')).replace(/\s+/g, ' '))?.[1],
-  )
+/** Returns the first group of the pattern, once `why` prints it on that machine. */
+async function untilReported(machine: Machine, pattern: RegExp): Promise<string> {
+  let printed = ''
+  for (let count = 0; count < 100; count++) {
+    printed = await machine.sh('raft-sidecar why || true')
+    const found = pattern.exec(printed.replace(/\s+/g, ' '))?.[1]
+    if (found !== undefined) return found
+    await sleep(1000)
+  }
+  return assert.fail(`${machine.name} does not report ${pattern}:\n${printed}`)
 }
 
 async function checkWell({ members }: World, prices: object): Promise<void> {
