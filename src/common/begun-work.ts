@@ -66,6 +66,11 @@ export function removalRiskOfMany({ change, seen, isPartial, withFinishedSteps }
   return `${jobs} begun work that may have taken effect. ${endings[change]}`
 }
 
+/** Returns the warning for jobs that could not be read. */
+export function unknownRemovalRisk(change: Removal['change']): string {
+  return `The node could not check whether these jobs have begun work. ${endings[change]}`
+}
+
 /** Returns the warning before a job gets new data without keeping its steps. Null if nothing is at stake. */
 export function startOverRiskOf(job: Job): string | null {
   // A running job refuses new data.

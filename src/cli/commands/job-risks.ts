@@ -1,14 +1,21 @@
 // What a command does before it forgets or repeats a job's work: a person at a terminal must agree, and a script gets
 // a warning on standard error and continues.
 
-import { maxJobsForWarning, owingStates, removalRiskOfMany } from '../../common/begun-work.ts'
+import { maxJobsForWarning, owingStates, removalRiskOfMany, unknownRemovalRisk } from '../../common/begun-work.ts'
 import { type ChangeJobsOptions, type JobInfo, type Queue, SidecarError } from '../../js/client/client.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure } from '../failure.ts'
+import { toJson } from '../number-text.ts'
 import type { OutputOptions } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
 import { lacksFilter } from './job-filters.ts'
+
+/**
+ * Most characters of JSON that are read for a warning, for each state. Jobs come with their data, so 1,000 large ones
+ * would take minutes. This is well within the node's first page.
+ */
+const maxLengthForWarning = 2 * 1024 * 1024
 
 export type RiskOptions = OutputOptions & Pick<CliEnvironment, 'confirm' | 'stderr'>
 
@@ -40,22 +47,33 @@ export async function surveyRemoval(queue: Queue, change: 'cancel' | 'delete', f
   const seen: JobInfo[] = []
   const finished = { open: 0, failed: 0 }
   let isPartial = false
-  for (const state of states.filter((each) => change === 'delete' || each !== 'failed')) {
-    let read = 0
-    try {
+  let hasFailed = false
+  try {
+    for (const state of states.filter((each) => change === 'delete' || each !== 'failed')) {
+      finished[state === 'failed' ? state : 'open'] += await countWithSteps(queue, { ...filter, state })
+      let read = 0
+      let length = 0
       for await (const job of queue.list({ ...filter, state, pageSize: maxJobsForWarning })) {
-        seen.push({ ...job, data: undefined })
-        if (++read === maxJobsForWarning) break
+        seen.push(job)
+        length += toJson(job).length
+        if (++read < maxJobsForWarning && length < maxLengthForWarning) continue
+        isPartial = true
+        break
       }
-      isPartial ||= read === maxJobsForWarning
-      finished[state === 'failed' ? state : 'open'] += await queue.count({ ...filter, state, hasFinishedSteps: true })
-    } catch (error) {
-      // A node that cannot search must still cancel.
-      const isBusy = error instanceof SidecarError && error.code === 'too-many-streams'
-      if (!isBusy && !lacksFilter(error, 'hasFinishedSteps')) throw error
-      isPartial ||= isBusy
     }
+  } catch (error) {
+    // A node that cannot search in time must still cancel, because that may be how the operator relieves it.
+    if (!(error instanceof SidecarError && ['too-many-streams', 'no-answer'].includes(error.code))) throw error
+    isPartial = hasFailed = true
   }
   const risk = removalRiskOfMany({ change, seen, isPartial, withFinishedSteps: finished.open + finished.failed })
-  return { risk, withFinishedSteps: finished.open }
+  return { risk: risk ?? (hasFailed ? unknownRemovalRisk(change) : null), withFinishedSteps: finished.open }
+}
+
+/** Counts the matching jobs that have finished a step. Returns 0 if the node is too old to count them. */
+async function countWithSteps(queue: Queue, filter: ChangeJobsOptions): Promise<number> {
+  return await queue.count({ ...filter, hasFinishedSteps: true }).catch((error) => {
+    if (lacksFilter(error, 'hasFinishedSteps')) return 0
+    throw error
+  })
 }

@@ -1,6 +1,6 @@
 // Changes of a queue: pausing, settings and deleting.
 
-import { maxJobsForWarning, owingStates, removalRiskOfMany } from '../../common/begun-work.ts'
+import { maxJobsForWarning, owingStates, removalRiskOfMany, unknownRemovalRisk } from '../../common/begun-work.ts'
 import { type FailureTarget, targetOfText } from '../../common/failure-target.ts'
 import { go, type Query } from '../address.ts'
 import type { JobPage, QueueResponse } from '../node/answers.ts'
@@ -117,7 +117,8 @@ export async function askToDeleteQueue(queue: string): Promise<Question> {
   const path = pathOf(['queues', queue])
   const { waiting, delayed, running, blocked, failed, done, cancelled } = await call<QueueResponse>('GET', path)
   const jobs = quantity(sum([waiting, delayed, running, blocked, failed, done, cancelled]), 'job')
-  const risk = await deletionRiskOf(queue)
+  // A node that cannot search must still delete, because that may be how the operator relieves it.
+  const risk = await deletionRiskOf(queue).catch(() => unknownRemovalRisk('delete'))
   return {
     title: `Delete ${queue} and its ${jobs}?`,
     agree: 'Delete the queue',

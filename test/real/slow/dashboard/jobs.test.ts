@@ -503,8 +503,11 @@ test('a queue is paused, resumed and retried from its problems, configured, and 
   const { concurrency, fair, maxRun, paused } = (await api('GET queues/mails')).settings
   assert.deepEqual([concurrency, fair, maxRun, paused], [3, true, '5m', false])
 
+  // A search that fails does not prevent the deletion.
+  await page.route(/hasFinishedSteps/, (route) => route.abort())
   await press(page, 'Delete…')
   await sees(page, 'Delete mails and its 1 job?')
+  await sees(page, 'could not check whether these jobs have begun work')
   await page.getByLabel('Type the name').fill('mail')
   await press(page, 'Delete the queue')
   await sees(page, 'Nothing was deleted')

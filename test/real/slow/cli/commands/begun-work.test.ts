@@ -2,6 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { createServer, request } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { it, type TestContext } from 'node:test'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { createClient, JobError, type Queue } from '../../../../../src/js/client/client.ts'
@@ -152,5 +154,44 @@ it('a change that loses no work neither asks nor warns', async (t) => {
       const { exitCode, stderr } = await runAt(url(), args, { confirm })
       assert.deepEqual([line, exitCode, stderr], [line, 0, ''])
     }
+  }
+})
+
+/** Starts a proxy to the node, and returns its URL. A listing of jobs gets no answer unless `passes` returns true. */
+async function proxyFor(t: TestContext, passes: (query: URLSearchParams) => boolean): Promise<string> {
+  const proxy = createServer((asked, answer) => {
+    const { method, headers } = asked
+    const target = new URL(asked.url as string, url())
+    if (method === 'GET' && target.pathname.startsWith('/v1/jobs/') && !passes(target.searchParams))
+      return void answer.destroy()
+    const forwarded = request(target, { method, headers }, (response) =>
+      response.pipe(answer.writeHead(response.statusCode as number, response.headers)),
+    )
+    asked.pipe(forwarded)
+  })
+  t.after(() => proxy.close().closeAllConnections())
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  return `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`
+}
+
+it('a warning reads only one page of large jobs', async (t) => {
+  const client = createClient({ url: url() })
+  t.after(() => client.close())
+  for (let added = 0; added < 12; added++) await client.queue('large').add('x'.repeat(500_000))
+  const laterPages: string[] = []
+  const proxy = await proxyFor(t, (query) => laterPages.push(...query.getAll('after')) >= 0)
+  const outcome = await runAt(proxy, ['cancel', 'large', '--state', 'waiting'])
+  assert.deepEqual(outcome, { exitCode: 0, stdout: 'Cancelled 12 waiting jobs of large\n', stderr: '' })
+  assert.deepEqual(laterPages, [])
+})
+
+it('`cancel` and `delete-queue` warn and succeed when the jobs cannot be read', async (t) => {
+  const proxy = await proxyFor(t, () => false)
+  for (const line of ['cancel unread --state waiting', 'delete-queue unread --confirm unread']) {
+    await run('enqueue', 'unread', '1')
+    const { exitCode, stdout, stderr } = await runAt(proxy, [...line.split(' '), '--timeout', '2s'])
+    assert.match(stderr, /^Warning: The node could not check whether these jobs have begun work\./)
+    assert.match(stdout, /^(Cancelled 1 waiting job|Deleted the queue)/)
+    assert.equal(exitCode, 0)
   }
 })
