@@ -11,6 +11,7 @@ import math
 import sys
 import time
 from collections.abc import Callable
+from functools import partial
 
 from .._tasks import spawn
 
@@ -28,7 +29,11 @@ if sys.platform == "darwin":
         return time.clock_gettime(time.CLOCK_MONOTONIC_RAW)
 
 else:
-    now = time.monotonic
+    # Test tools such as freezegun replace every attribute of a module that is `time.monotonic`. With a fake clock, the
+    # session would never count as confirmed, and no step would begin.
+    now = (
+        partial(time.clock_gettime, time.CLOCK_MONOTONIC) if hasattr(time, "clock_gettime") else partial(time.monotonic)
+    )
 
 
 class Validity:

@@ -88,6 +88,22 @@ time.clock_gettime = lambda clock: time.monotonic() + (slept if clock == time.CL
             asyncio.run(main())"""
         self.assert_ends_quietly(self.program(text, first))
 
+    def test_a_step_begins_while_a_test_tool_fakes_the_clock_as_freezegun_does(self):
+        child = self.program("""
+            import threading
+            raft.session()
+            real = [time.monotonic]  # In a list, so that the loop does not replace it.
+            for module in list(sys.modules.values()):
+                for attribute, value in list(getattr(module, "__dict__", {}).items()):
+                    if value is real[0]:
+                        setattr(module, attribute, lambda: 2e9)
+            begun = threading.Event()
+            queue.start(lambda job: job.step("one", begun.set))
+            queue.add(1)
+            print(begun.wait(60), flush=True)
+            os._exit(0)""")
+        self.assert_ends_quietly(child, "True\n")
+
     def test_parent_and_children_share_a_client_but_no_connection_and_no_idempotency_key(self):
         child = self.program("""
             queue.add("before")
