@@ -452,6 +452,7 @@ export const problemNames = [
    * cause this warning.
    *
    * Rebuild what the listener derives from the commands, such as its cache. The warning ends after a day.
+   * A listener that saves its position stops instead. Give it the database of another instance, which ends the warning.
    */
   'listener-missed',
   /**

@@ -330,8 +330,9 @@ function preferenceFacts({ members }: Status): Facts {
 
 /** Returns the status rows about the log, the application's progress and the snapshot. */
 function logFacts(status: Status): Facts {
+  const range = status.lastIndex < status.firstIndex ? 'empty' : `${status.firstIndex} to ${status.lastIndex}`
   return [
-    ['Log', `${status.firstIndex} to ${status.lastIndex}, committed through ${status.commitIndex}`],
+    ['Log', `${range}, committed through ${status.commitIndex}`],
     ['Application', applicationOf(status)],
     ['Snapshot', snapshotOf(status)],
   ]

@@ -98,6 +98,21 @@ test('after a gap, requests say missed until one is acknowledged, also across a 
   assert.equal(listener.progress.missedAtMs, clock.unixMs())
 })
 
+test('the warning of a gap ends when a copied database fills it, and stays if the listener has accepted it', async () => {
+  for (const accepts of [false, true]) {
+    const { log, clock, route, start, compact } = setUp(1)
+    compact(3, 2)
+    route.answer = accepts ? () => [200] : strictAt(1)
+    const listener = await start()
+    assert.notEqual(listener.progress.missedAtMs, null)
+    route.answer = strictAt(5)
+    log.append(command(7))
+    listener.commit(7)
+    await clock.advance(2000)
+    assert.deepEqual([route.calls.at(-1), listener.progress.missedAtMs !== null], ['5: 6 7', accepts])
+  }
+})
+
 for (const [name, position, commandBeforeLog, call] of [
   ['a new listener is told of the gap', 0, 2, 'missed 2: 4 5 6'],
   ['a gap without commands is not a loss', 2, 2, '2: 4 5 6'],

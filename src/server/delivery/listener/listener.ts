@@ -385,7 +385,9 @@ export class ListenerDelivery implements Listener {
       // Delivery continues right after the listener's last command, so none is missed. Only a listener at position 0
       // may lack commands that have left the log.
       const gap = position > 0 ? { missed: 0 } : mayHideGap(verdict.start, source) && { missed: 1 }
-      this.#place.move({ ...verdict.start, taken: position, foreign: 0, doubted: 0, ...gap })
+      // A database from elsewhere has filled a gap that the listener never acknowledged, so the warning ends.
+      const warning = position > 0 && this.#place.now.missed === 1 && { missedAtMs: 0 }
+      this.#place.move({ ...verdict.start, taken: position, foreign: 0, doubted: 0, ...gap, ...warning })
       this.#batches.clear()
       this.#batches.advance(verdict.start.index)
     }

@@ -14,7 +14,7 @@ type Verdict =
   | { readonly type: 'before-log' }
   | FailedAttempt
 
-const copy = "Keep its database aside, and copy another instance's database to it"
+const copy = "Stop it, keep its database aside, and copy another instance's database to it"
 
 /**
  * Decides whether delivery can continue from the position in a listener's 409. A refusal never advises an earlier

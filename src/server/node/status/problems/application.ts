@@ -77,7 +77,7 @@ export function applicationProblems(
 
 /** The advice has a condition, because the command may be innocent, and a skipped command is lost. */
 function stoppingAt(index: number, problem: FoundProblem): FoundProblem {
-  const skip = `If the application's log shows that this command is the cause, fix the application, or run \`raft-sidecar skip ${index}\`.`
+  const skip = `If the application's log shows that this command is the cause, fix the application, or drop the command permanently with \`raft-sidecar skip ${index}\`.`
   const next = problem.next === null ? skip : `${problem.next} ${skip}`
   return { ...problem, what: `${problem.what} Delivery stops at command ${index}.`, next }
 }

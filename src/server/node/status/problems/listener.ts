@@ -74,7 +74,7 @@ function withCause(problem: FoundProblem, listener: ListenerStatus, status: Node
     const passed = `which ${some(takers.map(({ id }) => id))} ${takers.length === 1 ? 'has' : 'have'} already delivered`
     return { ...problem, what: `${what}, ${passed}.`, next: advice(`Fix the listener or its database. ${look}`) }
   }
-  const skip = `If that command is the cause, fix the listener, or run \`raft-sidecar skip ${stopsAt} --strict\`.`
+  const skip = `If that command is the cause, fix the listener, or drop the command permanently with \`raft-sidecar skip ${stopsAt} --strict\`.`
   return { ...problem, what: `${what}.`, next: advice(`${look} ${skip}`) }
 }
 

@@ -80,6 +80,11 @@ Data         4.0 KiB of 1.0 GiB, 12 keys, 0 schedules
     assert.match(screenAt(null), /\n\nThe cluster works\. The listener may lack earlier commands/)
   })
 
+  it('a log without entries is called empty', () => {
+    const status = statusOf({ firstIndex: 42, lastIndex: 41, commitIndex: 41 })
+    assert.match(statusScreen(status, nowMs), /^Log +empty, committed through 41$/m)
+  })
+
   it('the headline says which calls fail', () => {
     const headlineOf = (change) => statusScreen(statusOf(change), nowMs).split('\n')[0]
     const blocked = { application: { ...application, blocked: 'it is down' } }
