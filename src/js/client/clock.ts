@@ -21,9 +21,12 @@ const areReal = Object.entries({ setTimeout, clearTimeout, setImmediate }).every
 /** The longest delay that Node's timers support, 24 days. With a longer delay, they fire immediately. */
 const longestTimerMs = 2 ** 31 - 1
 
+/** Test tools may put a fake `now` on `performance` itself. The real one is on its prototype, except under Bun. */
+const prototype: Partial<typeof performance> = Object.getPrototypeOf(performance)
+
 /** Milliseconds since the start of the process. */
 export function nowMs(): number {
-  return performance.now()
+  return (prototype.now ?? performance.now).call(performance)
 }
 
 const { bigint: hostNs } = process.hrtime

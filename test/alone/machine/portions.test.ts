@@ -1,7 +1,6 @@
 // A snapshot shares the event loop by elapsed time. The clock is simulated, and each portion takes one millisecond.
 
 import assert from 'node:assert/strict'
-import { performance } from 'node:perf_hooks'
 import { it } from 'node:test'
 import { inSlices } from '../../../src/js/machine/snapshots/portions.ts'
 
@@ -15,7 +14,7 @@ for (const [pace, turnMs, portions] of [
   it(`${pace} work writes ${portions} portions after each turn of ${turnMs} ms`, async (t) => {
     let nowMs = 0
     let taken = 0
-    t.mock.method(performance, 'now', () => nowMs)
+    t.mock.method(Performance.prototype, 'now', () => nowMs)
     const takenAtTurns: number[] = []
     let next = setImmediate(function turn() {
       takenAtTurns.push(taken)

@@ -54,6 +54,17 @@ for (const [when, start] of [
   })
 }
 
+test('steps begin although a test tool has moved the clock of node:perf_hooks a day ahead', async () => {
+  const lines = await run(`${load}
+    const raft = createClient({ url })
+    const queue = raft.queue('steps')
+    await queue.work((_, { step }) => step('a', () => 'begun')).ready
+    performance.now = () => 86_400_000
+    console.log(await queue.result((await queue.add(1)).id))
+    await raft.close()`)
+  assert.deepEqual(lines, ['begun'])
+})
+
 test('a local client holds locks without pings when `hrtime` begins with its process', async () => {
   const lines = await run(`
     process.hrtime.bigint = () => BigInt(Math.round(performance.now() * 1e6))
@@ -69,7 +80,7 @@ test('a local client holds locks without pings when `hrtime` begins with its pro
 
 test('without a shared clock, a stream that was slow to open neither shortens nor extends locks', (t) => {
   const readMs = Math.round(nowMs())
-  t.mock.method(performance, 'now', () => readMs)
+  t.mock.method(Performance.prototype, 'now', () => readMs)
   t.mock.method(Date, 'now', () => 50_000)
   const [askedMs, sidecarMs] = [readMs - 9000, (hostOffsetMs() ?? 0) + 1e9]
   const sentMs = (unixMs: number) => Math.round(offsetMsOf({ nowMs: sidecarMs, unixMs }, askedMs) + sidecarMs)
