@@ -87,6 +87,8 @@ export async function checkEmergencies(world: World): Promise<void> {
     const restore = commandIn(heading, '--listener-at').replace('POSITION', position)
     await world.paste(restore.replace('INDEX', String(Number.parseInt(found, 10) - 1)))
     await world.each(`${commandIn(heading, 'stop')} && cp ${dump} ${database} && ${commandIn(heading, 'start')}`)
+    await world.each(commandIn(heading, '--delivered'))
+    await checkWell(world, prices)
     await setPrice('oil', 6)
     await checkWell(world, prices)
   })
