@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { until } from '../../../../scripts/harness/until.ts'
 import type { Machine } from '../machines/machine.ts'
 import { commandIn } from '../manual.ts'
 import type { World } from '../world.ts'
@@ -64,13 +65,18 @@ export async function checkEmergencies(world: World): Promise<void> {
   })
   await world.step('A full disk', async () => {
     const heading = 'A disk is full'
-    await n2.sh(`cat /dev/zero >${filler} || true`)
+    // A running listener might win the room that the node frees, and then miss nothing.
+    await n2.sh(`systemctl stop application@orders; cat /dev/zero >${filler} || true`)
     for (let count = 0; count < 5; count++) await propose({ item: 'tea', price: 3, note: 'x'.repeat(50_000) })
-    await setPrice('rice', 2)
+    const index = Number(/index (\d+)/.exec(await setPrice('rice', 2))?.[1])
     await untilReported(n2, /(disk\b.*\bfull)/)
     assert.match(await n2.sh(commandIn(heading, 'df')), /^disk .* \/var\/lib\/private$/m)
+    await until('n2 to delete the commands', async () => {
+      return JSON.parse(await n2.sh('raft-sidecar status --json || true')).firstIndex > index
+    })
+    await n2.sh(`rm ${filler} && systemctl start application@orders`)
+    await setPrice('corn', 7)
     await untilReported(n2, /(log no longer has)/)
-    await n2.sh(`rm ${filler}`)
     await n1.sh('raft-sidecar status --wait 3m --delivered')
     await n2.write('/root/copy.json', await n1.sh(`cat ${database}`))
     await n2.sh(`${commandIn(heading, 'stop')} && cp /root/copy.json ${database} && ${commandIn(heading, 'start')}`)
