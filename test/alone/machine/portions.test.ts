@@ -14,7 +14,7 @@ for (const [pace, turnMs, portions] of [
   it(`${pace} work writes ${portions} portions after each turn of ${turnMs} ms`, async (t) => {
     let nowMs = 0
     let taken = 0
-    t.mock.method(Performance.prototype, 'now', () => nowMs)
+    t.mock.method(Object.getPrototypeOf(performance), 'now', () => nowMs)
     const takenAtTurns: number[] = []
     let next = setImmediate(function turn() {
       takenAtTurns.push(taken)

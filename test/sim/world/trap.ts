@@ -74,7 +74,7 @@ export function installTrap(): void {
   for (const name of timerNames) guard(globalThis, name, name)
   guard(globalThis, 'fetch', 'fetch')
   guard(Math, 'random', 'Math.random')
-  guard(Performance.prototype, 'now', 'performance.now')
+  guard(Object.getPrototypeOf(performance), 'now', 'performance.now')
   guard(performance, 'eventLoopUtilization', 'performance.eventLoopUtilization')
   guard(AbortSignal, 'timeout', 'AbortSignal.timeout')
   guard(process.hrtime, 'bigint', 'process.hrtime.bigint')

@@ -39,13 +39,15 @@ export async function scene(
 /** Stops the client's clock, so that the time that is left of a call does not depend on the machine. */
 export function stopClock(t: TestContext): void {
   const nowMs = Math.ceil(performance.now())
-  t.mock.method(Performance.prototype, 'now', () => nowMs)
+  t.mock.method(Object.getPrototypeOf(performance), 'now', () => nowMs)
 }
 
 /** Lets the deadline of a call pass when the sidecar has got this many requests, however slow the machine is. */
 export function timeOutAfter(t: TestContext, sidecar: FakeSidecar, requests: number): void {
   const nowMs = Math.ceil(performance.now())
-  t.mock.method(Performance.prototype, 'now', () => (sidecar.requests.length < requests ? nowMs : nowMs + 3_600_000))
+  t.mock.method(Object.getPrototypeOf(performance), 'now', () =>
+    sidecar.requests.length < requests ? nowMs : nowMs + 3_600_000,
+  )
 }
 
 export function ok(body: unknown, status = 200): FakeAnswer {

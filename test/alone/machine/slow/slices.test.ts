@@ -161,7 +161,7 @@ it('only the first member reads a large state at once, and a later one gets the 
   const begin = (place: number) => new Exports(log.replica).beginDigest({ timeoutMs: 30_000, place })
   const [first, later] = [await begin(0), await begin(0.5)]
   const { mock } = t.mock.method(Tape.prototype, 'step')
-  t.mock.method(Performance.prototype, 'now', () => 0)
+  t.mock.method(Object.getPrototypeOf(performance), 'now', () => 0)
   const digests = [later()]
   assert.equal(mock.callCount(), 0)
   digests.push(first())
@@ -177,7 +177,7 @@ it('a digest that needs half of the timeout ends within it in an application tha
   const timeoutMs = 2 * [...log.replica.writeForDigest()].length * 10
   // The clock is simulated. Each portion takes 10 ms, and each turn of the application 40 ms.
   let nowMs = 0
-  t.mock.method(Performance.prototype, 'now', () => nowMs)
+  t.mock.method(Object.getPrototypeOf(performance), 'now', () => nowMs)
   const portions = log.replica.writeForDigest()
   t.mock.method(log.replica, 'writeForDigest', function* () {
     for (const portion of portions) {

@@ -171,7 +171,7 @@ test('calls that wait for an unreachable sidecar report it once for each outage'
   let isAway = true
   let attempts = 0
   const realNow = performance.now.bind(performance)
-  t.mock.method(Performance.prototype, 'now', () => realNow() + 1000 * attempts)
+  t.mock.method(Object.getPrototypeOf(performance), 'now', () => realNow() + 1000 * attempts)
   t.mock.method(Math, 'random', () => 0)
   const client = connect(t, {
     onError: (error) => errors.push(Object(error).code),

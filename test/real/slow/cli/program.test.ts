@@ -224,7 +224,7 @@ Failures that the cluster survives: 1 before the change, 0 during it, 0 after it
   for (const [args, answers, request, printed] of cases) {
     it(`\`${args.join(' ')}\` prints ${printed.trim() || 'nothing'}`, async (t) => {
       // The client asks for the time that is left.
-      t.mock.method(Performance.prototype, 'now', () => 0)
+      t.mock.method(Object.getPrototypeOf(performance), 'now', () => 0)
       const outcome = await run(args, answers)
       assert.deepEqual([outcome.exitCode, outcome.stdout, outcome.stderr], [0, printed, ''])
       // Changes of members first look for a misspelt name.

@@ -80,7 +80,7 @@ test('a local client holds locks without pings when `hrtime` begins with its pro
 
 test('without a shared clock, a stream that was slow to open neither shortens nor extends locks', (t) => {
   const readMs = Math.round(nowMs())
-  t.mock.method(Performance.prototype, 'now', () => readMs)
+  t.mock.method(Object.getPrototypeOf(performance), 'now', () => readMs)
   t.mock.method(Date, 'now', () => 50_000)
   const [askedMs, sidecarMs] = [readMs - 9000, (hostOffsetMs() ?? 0) + 1e9]
   const sentMs = (unixMs: number) => Math.round(offsetMsOf({ nowMs: sidecarMs, unixMs }, askedMs) + sidecarMs)

@@ -5,6 +5,7 @@ import { after, before, type TestContext } from 'node:test'
 import { until } from '../../../../scripts/harness/until.ts'
 import { createClient, type JobOptions, type JobState, type Queue } from '../../../../src/js/client/client.ts'
 import type { ApiOptions } from '../../../../src/server/api/options.ts'
+import { validMs } from '../../../../src/server/node/services/sessions/local-session.ts'
 import { startStoreApi } from '../../api/store-api.ts'
 import type { KitSetup } from '../../node/node-kit.ts'
 
@@ -17,7 +18,7 @@ export function shareNode(): (t: TestContext) => ReturnType<typeof clientOf> {
   const closers: (() => unknown)[] = []
   let api: Api
   before(async () => {
-    api = await startStoreApi({ after: (close: () => unknown) => void closers.push(close) } as TestContext)
+    api = await startApi({ after: (close: () => unknown) => void closers.push(close) } as TestContext)
   })
   after(() => Promise.all(closers.map((close) => close())))
   return (t) => {
@@ -31,8 +32,28 @@ export async function startOwnNode(t: TestContext, setup?: KitSetup, options?: P
   let scene: ReturnType<typeof clientOf> | undefined
   // The client must close before the API does.
   t.after(() => scene?.raft.close())
-  scene = clientOf(await startStoreApi(t, setup, options))
+  scene = clientOf(await startApi(t, setup, options))
   return scene
+}
+
+/** A worker begins steps only while its session is confirmed, so this node confirms sessions by the real clock. */
+async function startApi(...given: Parameters<typeof startStoreApi>): Promise<Api> {
+  const api = await startStoreApi(...given)
+  const { sessions } = api.kit.node
+  const attach = sessions.attach.bind(sessions)
+  const confirmations: (() => void)[] = []
+  sessions.attach = (id, listener, mustPing) => {
+    const send = listener.event
+    const confirm = () => send({ type: 'alive', untilMs: performance.now() + validMs })
+    listener.event = (event) => (event.type === 'alive' ? confirm() : send(event))
+    confirmations.push(confirm)
+    attach(id, listener, mustPing)
+  }
+  const timer = setInterval(() => {
+    for (const confirm of confirmations) confirm()
+  }, 1000)
+  given[0].after(() => clearInterval(timer))
+  return api
 }
 
 function clientOf({ port, pass, kit }: Api) {

@@ -42,7 +42,7 @@ async function start(t: TestContext, options: ClientOptions = {}, clockAheadMs =
 /** Stops the clock of the process, so that a slow machine ends no lock. Returns the function that moves it. */
 function stopClock(t: TestContext): (byMs: number) => void {
   let now = nowMs()
-  t.mock.method(Performance.prototype, 'now', () => now)
+  t.mock.method(Object.getPrototypeOf(performance), 'now', () => now)
   return (byMs) => {
     now += byMs
   }
