@@ -129,9 +129,14 @@ export class Accounts {
     )
   }
 
-  /** Only a drill runs beside another cluster. */
+  /**
+   * Only a drill runs beside another cluster. If production was restored during a drill, the drill is the older one.
+   * In the files, that looks like a lost production that a drill has outlasted, so it never counts as finished.
+   */
   #mayBeRivals(chosen: Era, other: Era, untilMs: number): boolean {
-    return other.isDrill ? !this.#isFinished(other, chosen, untilMs) : chosen.isDrill
+    if (!other.isDrill) return chosen.isDrill
+    const isOlderAndOverlaps = other.beginning < chosen.beginning && this.#endMs(other) > chosen.beganMs - skewMs
+    return isOlderAndOverlaps || !this.#isFinished(other, chosen, untilMs)
   }
 
   #isFinished(drill: Era, chosen: Era, untilMs: number): boolean {

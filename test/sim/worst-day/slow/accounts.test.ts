@@ -57,6 +57,25 @@ test('a drill that has run beside production is refused, and only named when hou
     assert.deepEqual(answersUntil(stage, archive, files, late), [])
   }))
 
+test('a drill during which production was restored is still refused when hours have passed', () =>
+  play('hooks', (stage) => {
+    const { day, traffic, disasters } = stage
+    const archive = archiveOf(stage)
+    day.run(1500)
+    const drill = new Drill(day, archive)
+    day.run(1500)
+    const ending = disasters.stop('none', true)
+    disasters.restoreUntil(ending, ending.sureIndex)
+    traffic.catchUp()
+    archive.withLog(day.first)
+    day.run(1500)
+    drill.work()
+    drill.end()
+    passHours(day, traffic, archive)
+    const late = saveWrite(stage, archive)
+    assert.deepEqual(answersUntil(stage, archive, loseCluster(stage, archive), late), ['two histories are refused'])
+  }))
+
 test('a drill after which production has saved nothing is taken, and the plan leads to production', () =>
   play('hooks', (stage) => {
     const archive = archiveOf(stage)
