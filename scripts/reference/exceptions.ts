@@ -25,7 +25,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'An upgrade does not wait for a member that has left or was removed. If its node still has the earlier release afterwards, it exits.',
     'Members leave one at a time. If many are stopped at once, some may stop before their turn, and stay in the list of members.',
     "The leader's background work, and a node's reaction to a full disk or a changed clock, may wait for the next heartbeat.",
-    'Timestamps never go back. After a write while most clocks were ahead, delays, schedules and timers wait until the true time has caught up. `status` then reports [`time-ahead`](problems.md#time-ahead).',
+    'Timestamps never go back. After a write while most clocks were ahead, delays, schedules and timers wait until the true time has caught up. They also wait while most clocks are behind. `status` then reports [`time-ahead`](problems.md#time-ahead).',
   ],
   'Reads and writes': [
     'Even on a healthy follower, the first local read after a pause can be a heartbeat old.',

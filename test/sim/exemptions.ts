@@ -173,11 +173,12 @@ export const excusedOutcomes = {
     guarantees: ['A listener is told of a gap only together with the next command.'],
   },
   'time ahead': {
-    files: ['invariants/truth.ts'],
-    what: 'The clock of a sole voter may move timestamps, and jobs then wait.',
+    files: ['invariants/truth.ts', 'whole/history.ts'],
+    what: 'The clock of a sole voter may move or stop timestamps, and jobs then wait.',
     guarantees: [
       'After a write while most clocks were ahead',
       'delays, schedules and timers wait until the true time has caught up.',
+      'They also wait while most clocks are behind.',
     ],
   },
   'paused holder': {

@@ -2,7 +2,10 @@
 // with the real client. After the faults, all work must end, and each workload judges what its users have seen.
 // The invariants of the cluster are checked after every event, as in all histories.
 
+import { voterIds } from '../../../src/server/raft/configuration.ts'
+import type { Member } from '../member.ts'
 import { Nemesis } from '../nemesis.ts'
+import { reports } from '../problems.ts'
 import { Progress } from '../progress.ts'
 import { Site } from '../site.ts'
 import { runTrapped } from '../world/run-trapped.ts'
@@ -85,6 +88,7 @@ class WholeStackHistory {
     const healthy = this.#nemesis.heal()
     if (healthy.length === 0) return
     this.#passTimeOfLog()
+    this.#correctLateClocks(healthy)
     const away = members.filter((member) => !healthy.includes(member))
     programs.hosts = () => members.filter((member) => member.isMember && !away.includes(member))
     // The operator must learn of machines that have joined.
@@ -116,6 +120,19 @@ class WholeStackHistory {
     const { world, members, invariants } = this.site
     if (!world.excuses.has('time ahead')) return
     for (const { clock } of members) clock.jump(Math.max(invariants.model.now.timestampMs - clock.unixMs, 0))
+  }
+
+  /** The clock of a sole voter may stay years behind, which stops all timers. The status must tell the operator. */
+  #correctLateClocks(healthy: readonly Member[]): void {
+    const { world, invariants } = this.site
+    const [voter, ...others] = voterIds(invariants.configuration)
+    const member = healthy.find(({ id }) => id === voter)
+    if (member === undefined || others.length > 0) return
+    if (invariants.model.now.timestampMs - member.clock.unixMs < endsWithinMs) return
+    world.excuse('time ahead')
+    this.#await('a frozen time is reported', () => (reports(member.node, 'time-ahead') ? null : member.id))
+    member.clock.wallOffsetMs = 0
+    this.#passTimeOfLog()
   }
 
   #openTask(): string | null {
