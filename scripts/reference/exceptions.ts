@@ -61,6 +61,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'Without a `digest` hook, a wrong instance and its copy can outvote a right one. With it, you may have to decide until digests confirm the copy, which can need every member.',
     'Removing one side of a difference can end its report. Repair first, and run `raft-sidecar compare` when absent members return.',
     'A repair needs a running member with a right state. A difference from an absent member stays reported.',
+    'If a member goes away during its repair, the source of that repair cannot be repaired until the repair fails, after 15 minutes.',
     'A leader whose instance is [set aside](../machines/differences.md) still sends its snapshot if writes cannot continue otherwise.',
     'A barrier does not protect against an instance that loses its state afterwards, or that does not report its position.',
     'Skipping a command is safe only if `GET /position` waits for a batch in progress.',
