@@ -22,18 +22,18 @@ _BACKLOG_PATIENCE = 1.5
 _LONGEST_WAIT = 1
 """Timers stop while the computer sleeps, so a longer wait would notice the end late."""
 
+# `now` is never `time.monotonic` itself, because test tools such as freezegun replace that function in every module.
+# With a fake clock, the session would never count as confirmed, and no step would begin.
 if sys.platform == "darwin":
 
     def now() -> float:
         """The clock of the sidecar. Unlike `monotonic`, it runs on while a Mac sleeps."""
         return time.clock_gettime(time.CLOCK_MONOTONIC_RAW)
 
+elif sys.platform == "win32":
+    now = partial(time.monotonic)
 else:
-    # Test tools such as freezegun replace every attribute of a module that is `time.monotonic`. With a fake clock, the
-    # session would never count as confirmed, and no step would begin.
-    now = (
-        partial(time.clock_gettime, time.CLOCK_MONOTONIC) if hasattr(time, "clock_gettime") else partial(time.monotonic)
-    )
+    now = partial(time.clock_gettime, time.CLOCK_MONOTONIC)
 
 
 class Validity:
