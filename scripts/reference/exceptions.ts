@@ -48,7 +48,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'After `cluster restore --backup` on machines that are all new, a repeat goes back again if the directory has gained a later file of the old cluster, and no file of the new one. Its plan says which writes that loses, so read it, and do not repeat with `--yes`.',
   ],
   'The status': [
-    'While a machine joins after a replacement or a recovery, the other nodes may show no problem for some seconds, although its instance still lacks commands.',
+    'While a machine joins a cluster that already has all its voters, the other nodes may show no problem, although its instance still lacks commands.',
     'A call that times out does not count as failed if the client has shortened the timeout.',
     "An answer with `internal-error` is a bug of raft-sidecar, and may show only in the node's log.",
     'A job that waits for the rate or the turn of its group does not count as late.',
@@ -61,7 +61,6 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'Without a `digest` hook, a wrong instance and its copy can outvote a right one. With it, you may have to decide until digests confirm the copy, which can need every member.',
     'Removing one side of a difference can end its report. Repair first, and run `raft-sidecar compare` when absent members return.',
     'A repair needs a running member with a right state. A difference from an absent member stays reported.',
-    'If a member goes away during its repair, the source of that repair cannot be repaired until the repair fails, after 15 minutes.',
     'A leader whose instance is [set aside](../machines/differences.md) still sends its snapshot if writes cannot continue otherwise.',
     'A barrier does not protect against an instance that loses its state afterwards, or that does not report its position.',
     'Skipping a command is safe only if `GET /position` waits for a batch in progress.',

@@ -488,7 +488,7 @@ export const problemNames = [
   'machine-rehearsing',
   /**
    * The log of a member does not keep up with the leader's. The fastest majority sets the speed, so one slow member is
-   * not urgent.
+   * not urgent. A new member also counts as behind until it has caught up, unless the cluster has all its voters.
    *
    * Run `raft-sidecar why` on that member's machine, and check its disk and its network.
    */

@@ -174,6 +174,11 @@ function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundPro
     const next = 'Check its disk and its network. On its machine, run `raft-sidecar why`.'
     problems.push({ ...warning('member-behind', what, next), ageMs: lagMs })
   }
+  // After a replacement or a recovery, all is not well until the new member has caught up. A spare one is no concern.
+  if (reachable && !self && role === 'joining' && lacksVoters(status)) {
+    const what = `${id} is still joining, so it does not vote yet, and may lack commands.`
+    problems.push(warning('member-behind', what, 'To wait for it, run `raft-sidecar status --wait` on its machine.'))
+  }
   if (report?.restarts !== undefined) {
     const what = `${id} has restarted ${report.restarts} times in a row. Clients that are gone still have their sessions, with any jobs and locks.`
     const next = `On its machine, run \`journalctl -u 'raft-sidecar@*'\`. If you stop the node, the others free them.`
@@ -200,6 +205,11 @@ function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundPro
     }
   }
   return problems.map((problem) => ({ ...problem, member: id }))
+}
+
+/** Whether the cluster has fewer voters than it may have. */
+function lacksVoters({ members, maxVoters }: NodeStatus): boolean {
+  return maxVoters === null || countVoters(members).voters < maxVoters
 }
 
 /** Returns the warning for a member that this node does not reach. */

@@ -367,7 +367,25 @@ const cases: readonly Case[] = [
       holdsQuorum: true,
       members: [member('n1'), member('n2'), member('n3', { role: 'joining', lag: 52_133, lagMs: 12_300 })],
     },
-    says: 'All is well: n1 leads, and all 3 members are reachable. 2 of them vote.',
+    says: 'n3 is still joining, so it does not vote yet, and may lack commands. To wait for it, run `raft-sidecar status --wait` on its machine.',
+  },
+  {
+    when: 'a follower has no report of a new member yet',
+    change: { members: [member('n1'), member('n2'), member('n3', { role: 'joining', lag: null, report: null })] },
+    says: 'n3 is still joining, so it does not vote yet, and may lack commands. To wait for it, run `raft-sidecar status --wait` on its machine.',
+  },
+  {
+    when: 'a new member is catching up with a cluster that has all its voters',
+    change: {
+      maxVoters: 3,
+      members: [
+        member('n1'),
+        member('n2'),
+        member('n3'),
+        member('n4', { role: 'joining', lag: 52_133, lagMs: 12_300 }),
+      ],
+    },
+    says: 'All is well: n2 leads, and all 4 members are reachable. 3 of them vote.',
   },
   {
     when: 'a new member cannot catch up, because its disk is full',
