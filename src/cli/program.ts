@@ -361,6 +361,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
 A repair needs the role operator, and the hooks snapshot and restore. It also replaces the node's snapshot.
 Without --from, it first compares digests, so that it does not copy a wrong state.
 The repair continues if you interrupt this command, and fails after 15 minutes.
+If an absent member is still being repaired from NODE, that member gets the new source too.
 The file replaced-state-INDEX in DATA_DIR of the repaired node holds the old state, as the snapshot hook sent it.
 After --accept, the results so far are no longer compared, and stopped instances get commands again.`,
     )

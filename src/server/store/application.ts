@@ -109,7 +109,10 @@ export function withCommand(
     case 'repair': {
       const { member, from } = command
       const others = before.instances.filter((instance) => instance.member !== member)
-      const isBusy = others.some((other) => blocksRepair(other, command))
+      // A member takes no snapshots while it is repaired, so two such repairs would wait for each other.
+      const isBusy = others.some(
+        (other) => other.repair?.state === 'running' && (other.member === from || other.repair.from === member),
+      )
       if (isBusy || others.length >= maxInstances) return null
       const repair = { index, clusterTimeMs, from, state: 'running', detail: null } as const
       return { ...before, revision, instances: [...others, { ...instanceOf(before, member), repair }] }
@@ -129,14 +132,6 @@ export function withCommand(
     default:
       return command satisfies never
   }
-}
-
-/** The member that gets a state, and the member that gives it. */
-export type RepairOrder = Extract<ApplicationCommand, { op: 'repair' }>
-
-/** A member takes no snapshots while it is repaired. As a source too, it could make two repairs deadlock. */
-export function blocksRepair({ member, repair }: AppInstance, order: RepairOrder): boolean {
-  return repair?.state === 'running' && (member === order.from || repair.from === order.member)
 }
 
 /** A copy takes over the finding of its source, unless it has a graver one, or has inherited this one already. */

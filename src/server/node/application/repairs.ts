@@ -10,7 +10,7 @@ import { since } from '../../../common/cluster-version.ts'
 import { RepairError } from '../../base/errors.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
-import { type ApplicationCommand, blocksRepair, instanceOf, type RepairOrder } from '../../store/application.ts'
+import { type ApplicationCommand, instanceOf } from '../../store/application.ts'
 import { encodeStoreCommand } from '../../store/command.ts'
 import type { StoreResult } from '../../store/store.ts'
 import type { Readers } from '../applying/readers.ts'
@@ -101,9 +101,11 @@ export class Repairs implements Duty {
         fromName === null ? choice.any(this.#instances) : choice.named(this.#instances, this.#idOf(fromName, attempt))
       // A state may have gone wrong without a finding. A copy of it would outvote the last right instance.
       if (fromName === null && (await this.askForDigests(leftMs))) from = choice.byDigests(this.#instances)
-      const order = { op: 'repair', member, from } as const
-      await this.#failStalledRepairs(order, leftMs)
-      if (!(await this.propose(order, leftMs())))
+      // One dead machine must not block this repair, so the repairs that wait for this member get its new source.
+      // Failing them instead could hide a wrong state, which their members may have copied already.
+      for (const absent of this.#absentReceiversOf(member))
+        await this.propose({ op: 'repair', member: absent, from }, leftMs())
+      if (!(await this.propose({ op: 'repair', member, from }, leftMs())))
         throw choice.refusal('it or its source takes part in another repair. Try again when that has ended')
     }
     await this.#until(() => current().repair?.state !== 'running', leftMs)
@@ -112,26 +114,12 @@ export class Repairs implements Duty {
     return status
   }
 
-  /**
-   * Fails the repairs that block this one while they wait for an absent member. Otherwise one dead machine would keep
-   * the others from being repaired. A repair that blocks nothing keeps waiting, so that it survives a reboot.
-   */
-  async #failStalledRepairs(order: RepairOrder, leftMs: () => number): Promise<void> {
-    while (true) {
-      const { instances: before, revision } = this.#core.store.application
-      const present = this.#instances.flatMap(({ id, report }) => (report === null ? [] : [id]))
-      const instances = before.map((instance) => {
-        const { member, repair } = instance
-        if (repair === null || !blocksRepair(instance, order)) return instance
-        const absent = [member, repair.from].find((id) => !present.includes(id))
-        if (absent === undefined) return instance
-        const detail = `${nodeName(absent)} did not answer, so the repair of ${nodeName(order.member)} took its place`
-        return { ...instance, repair: { ...repair, state: 'failed', detail } as const }
-      })
-      if (instances.every((instance) => before.includes(instance))) return
-      // The leader may have changed the records meanwhile.
-      if (await this.propose({ op: 'instances', revision, instances }, leftMs())) return
-    }
+  /** The members that are being repaired from this source. Empty if any of them answers, and so can still finish. */
+  #absentReceiversOf(source: NodeId): readonly NodeId[] {
+    const receivers = this.#core.store.application.instances
+      .filter(({ repair }) => repair?.state === 'running' && repair.from === source)
+      .map(({ member }) => member)
+    return this.#instances.some(({ id, report }) => receivers.includes(id) && report !== null) ? [] : receivers
   }
 
   /** Asks all instances for their digests, and waits for those that can answer. False when none offers a digest. */

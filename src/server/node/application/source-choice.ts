@@ -43,8 +43,10 @@ export class SourceChoice {
   named(all: All, from: NodeId): NodeId {
     this.#refuseUnable(all)
     if (from === this.#member) throw this.refusal('it cannot be its own source. Name another member')
-    if (all.some(({ id, isRunning }) => id === from && isRunning)) return from
-    throw this.refusal(`the application of ${nodeName(from)} takes no commands. Choose another source`)
+    if (all.some((each) => each.id === from && this.#isUsable(each))) return from
+    throw this.refusal(
+      `the application of ${nodeName(from)} takes no commands, or is being repaired. Choose another source`,
+    )
   }
 
   /** An instance without a finding. `isRight` narrows the choice. */

@@ -168,60 +168,45 @@ test('a restarted node refuses requests and reports a finding from its snapshot 
       })
 })
 
-/** Begins a repair, and ends the node of `absent` before the repair has done anything. */
-function stallRepair(scene: Scene, leader: Host, { member, from, absent }: Record<string, Host>): void {
-  leader.node?.repair(member.id, from.id, 1000).catch(() => {})
-  untilEvent(scene, () => repairOf(scene, member) !== null)
-  absent.crash()
-  scene.run(5000)
-  assert.equal(repairOf(scene, member)?.state, 'running')
+// Seed 178959913: the first repair blocked the second one until its timeout of 15 minutes.
+for (const [moment, hasCome] of Object.entries(moments)) {
+  test(`a wrong source can be repaired, and its copy too, if that member goes away when ${moment}`, () =>
+    play({}, (scene, leader, wrong, absent) => {
+      setAside(scene, wrong)
+      leader.node?.repair(absent.id, wrong.id, 1000).catch(() => {})
+      untilEvent(scene, () => hasCome(scene, absent))
+      absent.crash()
+      scene.run(5000)
+      assert.equal(scene.result(wrong.node?.repair(wrong.id, leader.id, 20_000)).state, 'done')
+      const { state, from } = repairOf(scene, absent) ?? {}
+      assert.deepEqual([state, from], ['running', leader.id])
+      absent.start()
+      scene.until('its repair is done', () => repairOf(scene, absent)?.state === 'done')
+      untilApplied(scene)
+      for (const host of [wrong, absent]) assert.deepEqual([host.app.flaw, host.hasFlawedSnapshot], [undefined, false])
+      assertNoFinding(scene)
+    }))
 }
 
-// Seed 178959913: the first repair blocked the second one until its timeout of 15 minutes.
-test('the source of a repair can be repaired while the repaired member is away', () =>
-  play({}, (scene, leader, wrong, source) => {
-    setAside(scene, wrong)
-    stallRepair(scene, leader, { member: wrong, from: source, absent: wrong })
-    assert.equal(scene.result(source.node?.repair(source.id, leader.id, 20_000)).state, 'done')
-    const { state, detail } = repairOf(scene, wrong) ?? {}
-    assert.deepEqual(
-      [state, detail],
-      ['failed', `${wrong.id} did not answer, so the repair of ${source.id} took its place`],
-    )
-    wrong.start()
-    scene.run(5000)
-    assert.ok(wrong.isSetAside)
-    scene.result(leader.node?.repair(wrong.id, null, 20_000))
-    assertRepaired(scene, wrong)
-    assertNoFinding(scene)
-  }))
-
-test('a member can be a source while the source of its own repair is away', () =>
-  play({}, (scene, leader, waiting, absent) => {
-    propose(scene, leader)
-    stallRepair(scene, leader, { member: waiting, from: absent, absent })
-    assert.equal(scene.result(leader.node?.repair(leader.id, waiting.id, 20_000)).state, 'done')
-    assert.equal(repairOf(scene, waiting)?.state, 'failed')
-  }))
-
-test('the repair of an absent member outlasts a repair that it does not block, and a refused one', () =>
+test('the repair of an absent member is not changed by an unrelated repair, or by a refused one', () =>
   play({}, (scene, leader, wrong, other) => {
     setAside(scene, wrong)
-    stallRepair(scene, leader, { member: wrong, from: leader, absent: wrong })
+    leader.node?.repair(wrong.id, leader.id, 1000).catch(() => {})
+    untilEvent(scene, () => repairOf(scene, wrong) !== null)
+    const before = repairOf(scene, wrong)
+    wrong.crash()
+    scene.run(5000)
     assert.equal(scene.result(leader.node?.repair(other.id, leader.id, 20_000)).state, 'done')
     assert.throws(() => scene.result(leader.node?.repair(leader.id, wrong.id, 20_000)), /takes no commands/)
-    wrong.start()
-    assertRepaired(scene, wrong)
+    assert.deepEqual(repairOf(scene, wrong), before)
   }))
 
-test('a repair does not take the place of one whose members both answer', async () => {
-  for (const busy of ['member', 'source'])
-    await play({}, (scene, leader, wrong, source) => {
-      setAside(scene, wrong)
-      leader.node?.repair(wrong.id, source.id, 20_000).catch(() => {})
-      untilEvent(scene, () => repairOf(scene, wrong) !== null)
-      const [member, from] = busy === 'member' ? [source, leader] : [leader, wrong]
-      assert.throws(() => scene.result(leader.node?.repair(member.id, from.id, 20_000)), /takes part in another repair/)
-      assertRepaired(scene, wrong)
-    })
-})
+test('the source of a repair cannot be repaired while the repaired member answers', () =>
+  play({}, (scene, leader, wrong, source) => {
+    setAside(scene, wrong)
+    leader.node?.repair(wrong.id, source.id, 20_000).catch(() => {})
+    untilEvent(scene, () => repairOf(scene, wrong) !== null)
+    assert.throws(() => scene.result(leader.node?.repair(source.id, leader.id, 20_000)), /takes part in another repair/)
+    assertRepaired(scene, wrong)
+    assert.equal(repairOf(scene, wrong)?.from, source.id)
+  }))
