@@ -48,7 +48,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'After `cluster restore --backup` on machines that are all new, a repeat goes back again if the directory has gained a later file of the old cluster, and no file of the new one. Its plan says which writes that loses, so read it, and do not repeat with `--yes`.',
   ],
   'The status': [
-    'While a machine joins a cluster that already has all its voters, the other nodes may show no problem, although its instance still lacks commands.',
+    'While a machine joins a cluster that already has its maximum of voters, the other nodes may show no problem, although its instance still lacks commands.',
     'A call that times out does not count as failed if the client has shortened the timeout.',
     "An answer with `internal-error` is a bug of raft-sidecar, and may show only in the node's log.",
     'A job that waits for the rate or the turn of its group does not count as late.',

@@ -488,7 +488,8 @@ export const problemNames = [
   'machine-rehearsing',
   /**
    * The log of a member does not keep up with the leader's. The fastest majority sets the speed, so one slow member is
-   * not urgent. A new member also counts as behind until it has caught up, unless the cluster has all its voters.
+   * not urgent. While the cluster has fewer voters than its maximum, a member that is still joining counts as
+   * behind too.
    *
    * Run `raft-sidecar why` on that member's machine, and check its disk and its network.
    */

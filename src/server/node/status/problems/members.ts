@@ -174,9 +174,9 @@ function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundPro
     const next = 'Check its disk and its network. On its machine, run `raft-sidecar why`.'
     problems.push({ ...warning('member-behind', what, next), ageMs: lagMs })
   }
-  // After a replacement or a recovery, all is not well until the new member has caught up. A spare one is no concern.
+  // After a replacement or a recovery, all is not well until the new member has caught up.
   if (reachable && !self && role === 'joining' && lacksVoters(status)) {
-    const what = `${id} is still joining, so it does not vote yet, and may lack commands.`
+    const what = `${id} is still joining, and may lack commands.`
     problems.push(warning('member-behind', what, 'To wait for it, run `raft-sidecar status --wait` on its machine.'))
   }
   if (report?.restarts !== undefined) {
@@ -207,7 +207,7 @@ function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundPro
   return problems.map((problem) => ({ ...problem, member: id }))
 }
 
-/** Whether the cluster has fewer voters than it may have. */
+/** Whether the cluster has fewer voters than it may have. In a larger one, an autoscaler may add members all day. */
 function lacksVoters({ members, maxVoters }: NodeStatus): boolean {
   return maxVoters === null || countVoters(members).voters < maxVoters
 }

@@ -367,12 +367,12 @@ const cases: readonly Case[] = [
       holdsQuorum: true,
       members: [member('n1'), member('n2'), member('n3', { role: 'joining', lag: 52_133, lagMs: 12_300 })],
     },
-    says: 'n3 is still joining, so it does not vote yet, and may lack commands. To wait for it, run `raft-sidecar status --wait` on its machine.',
+    says: 'n3 is still joining, and may lack commands. To wait for it, run `raft-sidecar status --wait` on its machine.',
   },
   {
     when: 'a follower has no report of a new member yet',
     change: { members: [member('n1'), member('n2'), member('n3', { role: 'joining', lag: null, report: null })] },
-    says: 'n3 is still joining, so it does not vote yet, and may lack commands. To wait for it, run `raft-sidecar status --wait` on its machine.',
+    says: 'n3 is still joining, and may lack commands. To wait for it, run `raft-sidecar status --wait` on its machine.',
   },
   {
     when: 'a new member is catching up with a cluster that has all its voters',
