@@ -29,7 +29,7 @@ export async function agreeTo(
   if (confirm === null) {
     const warning = advice === undefined ? risk : `${risk} ${advice}`
     stderr(`${json ? JSON.stringify({ warning: oneLine(warning) }) : `Warning: ${oneLine(warning)}`}\n`)
-  } else if (!(await confirm(`${oneLine(risk)} Continue?`))) {
+  } else if (!(await confirm(`${oneLine(advice === undefined ? risk : `${risk} ${advice}.`)} Continue?`))) {
     throw notConfirmed(advice === undefined ? 'Nothing was changed' : `Nothing was changed. ${advice}`)
   }
 }

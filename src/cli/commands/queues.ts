@@ -81,7 +81,7 @@ export async function deleteQueue(
   if (confirm !== name) {
     const lost = `its settings, its kept ids and its jobs: ${jobCounts(await queue.info({ timeoutMs: timeout }))}`
     throw usageError(
-      `Deleting the queue ${name} deletes ${lost}. ${risk ? `${risk} ` : ''}To do so, add --confirm ${name}`,
+      `Deleting the queue ${name} deletes ${lost}. ${risk ? `${risk} To delete it anyway` : 'To do so'}, add --confirm ${name}`,
     )
   }
   await agreeTo(risk, asking)

@@ -97,12 +97,16 @@ it('every deletion of a failed workflow says that its refund may be owed', async
   const risk = /1 job has begun work.*such as a refund, never runs/
   await assertWarns(create, 'cancel QUEUE --state failed', risk, /^Deleted 1 failed job of \w+\n$/, { count: 1 })
   await assertWarns(create, 'delete-queue QUEUE --confirm QUEUE', risk, /^Deleted the queue/, { existed: true })
-  assert.match((await run('delete-queue', (await create()).name)).stderr, risk)
+  assert.match(
+    (await run('delete-queue', (await create()).name)).stderr,
+    /1 job has begun work.*such as a refund, never runs.*To delete it anyway, add --confirm/,
+  )
 })
 
 it('`edit --data` warns of the steps that run again, of those that never ran, and of the same id', async (t) => {
   const create = () => queueWith(t, 'failed', owingRefund, 1)
-  const risk = /may run again: charge, (ship, refund|refund, ship)\. .*never run.*idempotency key.*with a new id/
+  const risk =
+    /may run again: charge, (ship, refund|refund, ship)\. .*never run.*idempotency key.*with a new id.*add --keep-steps/
   const output = /^Changed the job w of \w+\nWithout --keep-steps, .* run again: charge\n$/
   await assertWarns(create, 'edit QUEUE w --data 2', risk, output, { queue: 'QUEUE', id: 'w' })
 })
