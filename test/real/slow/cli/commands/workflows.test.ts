@@ -132,7 +132,7 @@ it('`retry --all` asks a person about jobs with an `onFailure` job, and tells a 
     /^0 jobs of refunded.*`raft-sidecar jobs refunded --has-failure-job` lists/,
   )
   assert.deepEqual(questions, [
-    'For 1 job of refunded, onFailure or a parent may have compensated the failure, such as by a refund. A retry does not undo that. Continue?',
+    'For 1 job of refunded, onFailure or a parent may have compensated the failure, such as by a refund. A retry does not undo that. To leave out such jobs, add --no-retry-risk. Continue?',
   ])
   assert.match((await answered(true)).stdout, /For 1 of them, onFailure has added a job/)
   await reached('refunded', 'failed')
