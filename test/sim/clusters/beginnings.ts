@@ -52,6 +52,12 @@ export function begin(around: Surroundings, profile: ClusterProfile): Beginning 
   return { machines, absentMs }
 }
 
+/** Adds the names that a machine's MEMBERS lacks. Empty nodes found no cluster while their MEMBERS differ. */
+export function nameAll(machine: Machine, machines: readonly Machine[]): void {
+  for (const other of machines)
+    if (!machine.means.some(({ nodeId }) => nodeId === other.nodeId)) machine.means = [...machine.means, other]
+}
+
 /** An operator changes MEMBERS, and restarts the nodes. */
 function restartLater(
   { world }: Surroundings,

@@ -3,7 +3,7 @@
 import type { DiskImage } from '../world/disk.ts'
 import type { Random } from '../world/random.ts'
 import type { World } from '../world/world.ts'
-import type { Beginning } from './beginnings.ts'
+import { type Beginning, nameAll } from './beginnings.ts'
 import type { Clients } from './clients.ts'
 import type { Machine } from './machine.ts'
 import type { Operator } from './operator.ts'
@@ -87,6 +87,7 @@ export class Faults {
     for (const machine of this.#machines) {
       // The operator does what the node has asked for: it empties the directory.
       if (machine.refusal !== null) machine.loseDisk()
+      if (this.#truth.clusters.length === 0) nameAll(machine, this.#machines)
       machine.configure()
       if (machine.isOutdated) machine.crash()
     }

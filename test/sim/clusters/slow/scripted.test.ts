@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { World } from '../../world/world.ts'
+import { nameAll } from '../beginnings.ts'
 import { votersOf } from '../history.ts'
 import { Machine } from '../machine.ts'
 import { Operator } from '../operator.ts'
@@ -63,6 +64,22 @@ test('machines that all get other addresses find a leader again', () =>
     site.restart(machines)
     assert.ok(!machines.some(leads))
     site.runUntil('the moved machines have a leader', () => machines.some(leads))
+  }))
+
+// Seed 600592915, a false alarm: the simulated operator had left one name out of the founder's MEMBERS.
+test('empty nodes found no cluster until their MEMBERS name the same nodes', () =>
+  inMacrotask(() => {
+    const site = new Site()
+    const machines = site.create([1, 2, 3, 4])
+    const founder = machines[0] as Machine
+    founder.means = machines.slice(0, 3)
+    site.restart(machines)
+    site.world.run(30_000, () => false)
+    assert.equal(site.truth.clusters.length, 0)
+    nameAll(founder, machines)
+    site.restart([founder])
+    site.runUntil('the cluster is founded', () => machines.some(leads))
+    assert.equal(site.truth.clusters.length, 1)
   }))
 
 test('of two clusters that come to see each other, the larger one continues', () =>
