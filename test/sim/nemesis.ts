@@ -200,7 +200,8 @@ export class Nemesis {
   #bringBack(member: Member, core: readonly Member[]): void {
     this.#world.tell('', `      ${member.id} is needed, too`)
     this.#downUntilMs.delete(member)
-    for (const other of this.#members) this.#cut(member, other, !core.includes(other))
+    // A node that has lost data is not sent away, and may lead. So this member must reach it, as the whole core does.
+    for (const other of this.#members) this.#cut(member, other, !core.includes(other) && !other.hasForgotten)
   }
 
   /** Stops a member, or cuts it off from the core. Returns whether it keeps running. */

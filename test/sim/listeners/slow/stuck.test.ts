@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, propose } from '../../instances/kit.ts'
+import { command, propose, restart } from '../../instances/kit.ts'
 import { problemsOf } from '../../problems.ts'
 import { calmProfile, Scene } from '../../scene.ts'
 import type { Host } from '../operator.ts'
@@ -88,3 +88,24 @@ test('a refused listener is shown at its own position, and the advice ends with 
     scene.run(4000)
     assert.deepEqual([worstOf(follower), statusOf(follower).listener?.ownPosition], [undefined, undefined])
   }, 2))
+
+// Seed 600593769, a false alarm: the simulator demanded progress of a node that it kept cut off from the leader.
+test('a standby that starts without a link to the leader holds its commands back, and all nodes warn', () =>
+  Scene.play({ ...calmProfile(4), listener: 'stamped' }, (scene) => {
+    const leader = scene.untilManaged()
+    scene.run(10_000)
+    const standby = scene.members.find(({ isVoter }) => !isVoter) as Host
+    const cutOff = (isCut: boolean) => {
+      scene.network.block(leader.id, standby.id, isCut)
+      scene.network.block(standby.id, leader.id, isCut)
+    }
+    cutOff(true)
+    restart(scene, standby, 'crash')
+    const { index } = propose(scene, leader)
+    const hasCommand = () => (statusOf(standby).listener?.deliveredIndex ?? 0) >= index
+    scene.run(20_000)
+    assert.deepEqual([statusOf(standby).commitIndex >= index, hasCommand()], [true, false])
+    for (const member of scene.members) assert.notEqual(worstOf(member as Host), undefined, member.id)
+    cutOff(false)
+    scene.until('the listener has the command', hasCommand)
+  }))
