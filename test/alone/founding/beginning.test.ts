@@ -58,6 +58,15 @@ test('a restored log never passes for an empty one, also if its source is only s
     }
 })
 
+// Earlier releases keep no distance from their source's term. A refusal is safer than a restore of the wrong cluster.
+test("a log that an earlier release has restored passes for an empty one only within two seconds of its source's term", () => {
+  const term = releaseMs / 1000
+  for (let ageMs = 1000; ageMs < 5000; ageMs += 10) {
+    const after = beginningAfter(noEntry, releaseMs + ageMs)
+    assert.equal(isEmptyBeginning({ index: after.index, term }, after.term + 1), ageMs < 1100, `${ageMs} ms`)
+  }
+})
+
 test('clusters that begin in the same millisecond begin after different entries, and never before their time', () => {
   const after = beginningAfter(noEntry, releaseMs)
   const beginnings = [0, 0.3, 0.9999].map((random) => spread(after, random).index)

@@ -186,7 +186,12 @@ async function restoresAsBefore(t: TestContext, release: Release, savesLog: bool
     assert.equal(await entryOf(sidecarProgram, backups), before, when)
     return unsaved
   }
+  await write()
+  const term = await until('the first term', async () => (await cluster.status('n1'))?.term)
   let unsaved = await saveAndCompare('at first')
+  // A cluster's first term is the Unix time of its founding. If an earlier release restores a cluster that is only
+  // seconds old, the result can look like a cluster that began empty, and this release then refuses to choose.
+  await until('a cluster that is five seconds old', () => Date.now() / 1000 > term + 5)
   for (const way of [
     ['restore', await backupAt(0), '--replace'],
     ['reset', '--undo'],
