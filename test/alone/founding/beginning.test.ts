@@ -59,7 +59,7 @@ test('a restored log never passes for an empty one, also if its source is only s
 })
 
 // Earlier releases keep no distance from their source's term. A refusal is safer than a restore of the wrong cluster.
-test("a log that an earlier release has restored passes for an empty one only within two seconds of its source's term", () => {
+test("a log that an earlier release has restored passes for an empty one only within 1.1 seconds of its source's term", () => {
   const term = releaseMs / 1000
   for (let ageMs = 1000; ageMs < 5000; ageMs += 10) {
     const after = beginningAfter(noEntry, releaseMs + ageMs)
