@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { until } from '../../../../scripts/harness/until.ts'
+import { keptPeerPorts } from '../../../../src/cli/dev/kept-data.ts'
 import { createClient } from '../../../../src/js/client/client.ts'
 import { examplesOf, installInto } from '../../../tools/cluster/manual-examples.ts'
 import { assertAsShown } from '../../../tools/cluster/shown-output.ts'
@@ -51,6 +52,9 @@ function stepsOf(page: string) {
 async function runSteps(t: TestContext, page: string): Promise<Terminal> {
   const directory = await mkdtemp(join(tmpdir(), 'raft-tutorial-'))
   await installInto(directory)
+  // Ports are reserved only while the process that chose them runs. If the first `dev` chose them, another test could
+  // take them from the second one.
+  await keptPeerPorts(join(directory, '.raft'), 3)
   let terminal: Terminal | undefined
   t.after(async () => {
     await terminal?.stop()
