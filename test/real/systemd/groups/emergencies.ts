@@ -11,6 +11,7 @@ import type { World } from '../world.ts'
 const database = '/var/lib/orders/prices.json'
 const dump = '/var/backups/prices.json'
 const filler = '/var/lib/private/reports'
+const fullDisk = 'A disk is full'
 
 /** It saves its position with its prices, and fails at a command without a price. */
 const listener = `#!/opt/node
@@ -42,6 +43,28 @@ export async function checkEmergencies(world: World): Promise<void> {
     prices[item] = price.toFixed(2)
     return propose({ item, price })
   }
+  /** Fills the disk of n2 until its node has deleted this item's command, and then lets it find that gap. */
+  async function missOnFullDisk(item: string): Promise<void> {
+    // A running listener might win the room that the node frees, and then miss nothing.
+    await n2.sh(`systemctl stop application@orders; cat /dev/zero >${filler} || true`)
+    for (let count = 0; count < 5; count++) await propose({ item: 'tea', price: 3, note: 'x'.repeat(50_000) })
+    const index = Number(/index (\d+)/.exec(await setPrice(item, 2))?.[1])
+    await untilReported(n2, /(disk\b.*\bfull)/)
+    assert.match(await n2.sh(commandIn(fullDisk, 'df')), /^disk .* \/var\/lib\/private$/m)
+    await until('n2 to delete the commands', async () => {
+      return JSON.parse(await n2.sh('raft-sidecar status --json || true')).firstIndex > index
+    })
+    await n2.sh(`rm ${filler}`)
+    // Until the node has noticed the room, it would delete the next command too.
+    await until('n2 to notice the room', async () => !/#disk-/.test(await n2.sh('raft-sidecar why || true')))
+    await n2.sh('systemctl start application@orders')
+    await untilReported(n2, /(has missed commands)/)
+  }
+  async function copyDatabase(): Promise<void> {
+    await n1.sh('raft-sidecar status --wait 3m --delivered')
+    await n2.write('/root/copy.json', await n1.sh(`cat ${database}`))
+    await n2.sh(`${commandIn(fullDisk, 'stop')} && cp /root/copy.json ${database} && ${commandIn(fullDisk, 'start')}`)
+  }
   await world.step('Install', async () => {
     await world.boot()
     await n2.sh('mkdir -p /var/lib/private && mount -t tmpfs -o size=600m,mode=700 disk /var/lib/private')
@@ -64,22 +87,10 @@ export async function checkEmergencies(world: World): Promise<void> {
     await checkWell(world, prices)
   })
   await world.step('A full disk', async () => {
-    const heading = 'A disk is full'
-    // A running listener might win the room that the node frees, and then miss nothing.
-    await n2.sh(`systemctl stop application@orders; cat /dev/zero >${filler} || true`)
-    for (let count = 0; count < 5; count++) await propose({ item: 'tea', price: 3, note: 'x'.repeat(50_000) })
-    const index = Number(/index (\d+)/.exec(await setPrice('rice', 2))?.[1])
-    await untilReported(n2, /(disk\b.*\bfull)/)
-    assert.match(await n2.sh(commandIn(heading, 'df')), /^disk .* \/var\/lib\/private$/m)
-    await until('n2 to delete the commands', async () => {
-      return JSON.parse(await n2.sh('raft-sidecar status --json || true')).firstIndex > index
-    })
-    await n2.sh(`rm ${filler} && systemctl start application@orders`)
+    await missOnFullDisk('rice')
     await setPrice('corn', 7)
-    await untilReported(n2, /(log no longer has)/)
-    await n1.sh('raft-sidecar status --wait 3m --delivered')
-    await n2.write('/root/copy.json', await n1.sh(`cat ${database}`))
-    await n2.sh(`${commandIn(heading, 'stop')} && cp /root/copy.json ${database} && ${commandIn(heading, 'start')}`)
+    await untilReported(n2, /(log (?:no longer has the|may no longer have all) commands after that)/)
+    await copyDatabase()
     await checkWell(world, prices)
   })
   await world.step('A wrong write', async () => {
@@ -98,6 +109,13 @@ export async function checkEmergencies(world: World): Promise<void> {
     await setPrice('oil', 6)
     await checkWell(world, prices)
   })
+  // This step comes last, because its warning stays for a day.
+  await world.step('A full disk, and no command until the repair', async () => {
+    await missOnFullDisk('flour')
+    await copyDatabase()
+    await setPrice('sugar', 8)
+    await checkDelivered(world, prices)
+  })
 }
 
 /** Returns the first group of the pattern, once `why` prints it on that machine. */
@@ -112,10 +130,14 @@ async function untilReported(machine: Machine, pattern: RegExp): Promise<string>
   return assert.fail(`${machine.name} does not report ${pattern}:\n${printed}`)
 }
 
-async function checkWell({ members }: World, prices: object): Promise<void> {
+async function checkDelivered({ members }: World, prices: object): Promise<void> {
   for (const machine of members) {
     await machine.sh('raft-sidecar status --wait 3m --delivered')
     assert.deepEqual(JSON.parse(await machine.sh(`cat ${database}`)).prices, prices)
-    await untilReported(machine, /(All is well)/)
   }
+}
+
+async function checkWell(world: World, prices: object): Promise<void> {
+  await checkDelivered(world, prices)
+  for (const machine of world.members) await untilReported(machine, /(All is well)/)
 }
