@@ -35,6 +35,9 @@ const longestBackoffMs = 7000
 /** The two seconds that a node without an answer may add, and some reserve. */
 const overtimeMs = 5000
 
+/** After its grace period, a worker waits a second for its handlers, and then five seconds for its node. */
+const afterGraceMs = 6000
+
 export class Program {
   readonly owner: Owner
   /** The member on whose machine it runs. Null for the operator, which has its own machine and knows all nodes. */
@@ -162,11 +165,18 @@ export class Program {
     }
   }
 
-  /** The returned function must be called within this time. A pause of the process does not count as overtime. */
-  within(what: string, timeoutMs: number): () => void {
+  /**
+   * The returned function must be called within this time. A pause of the process does not count as overtime.
+   *
+   * `laterWaitsMs` is the part of the time whose timers the call sets only after an earlier wait. They cannot run out
+   * during a pause, so a process that was paused gets that part once more.
+   */
+  within(what: string, timeoutMs: number, laterWaitsMs = 0): () => void {
+    const { resumedMs } = this.owner
     const wait = (leftMs: number) => {
-      if (leftMs > 0) timer = setTimeout(wait, 500, leftMs - 500)
-      else this.violated('no call hangs', `${what} has not ended after ${timeoutMs + overtimeMs} ms`)
+      const extraMs = this.owner.resumedMs === resumedMs ? 0 : laterWaitsMs
+      if (leftMs + extraMs > 0) timer = setTimeout(wait, 500, leftMs - 500)
+      else this.violated('no call hangs', `${what} has not ended after ${timeoutMs + overtimeMs + extraMs} ms`)
     }
     let timer = setTimeout(wait, timeoutMs, overtimeMs)
     return () => clearTimeout(timer)
@@ -193,7 +203,7 @@ export class Program {
         throw error
       }
     }
-    const graceMs = this.random.pick([0, 200, 5000])
+    const { graceMs = this.random.pick([0, 200, 5000]) } = options
     const worker = this.raft.queue<Data>(queue).work(withoutStack, { ...options, graceMs, stopOnSignals: false })
     this.#stops.workers.push(() => worker.stop())
   }
@@ -213,14 +223,14 @@ export class Program {
 
   async #shutDown(): Promise<void> {
     this.#setting.world.tell(this.owner.name, 'shuts down')
-    await this.#close('worker.stop', 11_000, this.#stops.workers)
-    await this.#close('client.close', 11_000, [() => this.raft.close()])
+    await this.#close('worker.stop', this.#stops.workers, afterGraceMs)
+    await this.#close('client.close', [() => this.raft.close()])
     for (const close of this.#stops.receivers) await close()
     this.#setting.world.soon(this.owner, () => this.owner.die())
   }
 
-  async #close(what: string, timeoutMs: number, parts: readonly (() => Promise<void>)[]): Promise<void> {
-    const relax = this.within(what, timeoutMs)
+  async #close(what: string, parts: readonly (() => Promise<void>)[], laterWaitsMs = 0): Promise<void> {
+    const relax = this.within(what, 11_000, laterWaitsMs)
     await Promise.all(parts.map((close) => close()))
     relax()
   }
