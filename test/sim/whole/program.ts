@@ -35,8 +35,8 @@ const longestBackoffMs = 7000
 /** The two seconds that a node without an answer may add, and some reserve. */
 const overtimeMs = 5000
 
-/** After its grace period, a worker waits a second for its handlers, and then five seconds for its node. */
-const afterGraceMs = 6000
+/** After its grace period, a worker waits a second for its handlers, and five for its node. One second is reserve. */
+const afterGraceMs = 7000
 
 export class Program {
   readonly owner: Owner
@@ -168,17 +168,16 @@ export class Program {
   /**
    * The returned function must be called within this time. A pause of the process does not count as overtime.
    *
-   * `laterWaitsMs` is the part of the time whose timers the call sets only after an earlier wait. They cannot run out
-   * during a pause, so a process that was paused gets that part once more.
+   * `afterPauseMs` replaces the overtime if the process was paused before the time was over. A call needs it if it
+   * begins further waits only after the first one, because those cannot run out during the pause.
    */
-  within(what: string, timeoutMs: number, laterWaitsMs = 0): () => void {
+  within(what: string, timeoutMs: number, afterPauseMs = overtimeMs): () => void {
     const { resumedMs } = this.owner
-    const wait = (leftMs: number) => {
-      const extraMs = this.owner.resumedMs === resumedMs ? 0 : laterWaitsMs
-      if (leftMs + extraMs > 0) timer = setTimeout(wait, 500, leftMs - 500)
-      else this.violated('no call hangs', `${what} has not ended after ${timeoutMs + overtimeMs + extraMs} ms`)
+    const wait = (allowedMs: number, usedMs = 0) => {
+      if (usedMs < allowedMs) timer = setTimeout(wait, 500, allowedMs, usedMs + 500)
+      else this.violated('no call hangs', `${what} has not ended after ${timeoutMs + allowedMs} ms`)
     }
-    let timer = setTimeout(wait, timeoutMs, overtimeMs)
+    let timer = setTimeout(() => wait(this.owner.resumedMs === resumedMs ? overtimeMs : afterPauseMs), timeoutMs)
     return () => clearTimeout(timer)
   }
 
@@ -229,8 +228,8 @@ export class Program {
     this.#setting.world.soon(this.owner, () => this.owner.die())
   }
 
-  async #close(what: string, parts: readonly (() => Promise<void>)[], laterWaitsMs = 0): Promise<void> {
-    const relax = this.within(what, 11_000, laterWaitsMs)
+  async #close(what: string, parts: readonly (() => Promise<void>)[], afterPauseMs?: number): Promise<void> {
+    const relax = this.within(what, 11_000, afterPauseMs)
     await Promise.all(parts.map((close) => close()))
     relax()
   }

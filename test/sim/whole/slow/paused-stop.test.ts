@@ -75,11 +75,11 @@ test('a worker that is paused in its grace period stops six seconds later, altho
 
 for (const [pauseMs, allowedMs] of [
   [0, 16_000],
-  [12_000, 22_000],
+  [12_000, 18_000],
 ] as const) {
   test(`a call that hangs is found after ${allowedMs} ms, if its process is paused for ${pauseMs} ms`, async () => {
     const violation = await play((program, scene) => {
-      scene.world.soon(program.owner, () => program.within('the call', 11_000, 6000))
+      scene.world.soon(program.owner, () => program.within('the call', 11_000, 7000))
       if (pauseMs > 0) pause(program, scene, pauseMs)
       scene.world.run(scene.world.nowMs + 20_000, () => false)
     })
