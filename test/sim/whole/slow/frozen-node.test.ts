@@ -6,22 +6,13 @@ import { test } from 'node:test'
 import type { HeldLock } from '../../../../src/js/client/client.ts'
 import { inMacrotask } from '../../world/drain.ts'
 import type { Script } from '../history.ts'
-import type { Plan } from '../plan.ts'
 import type { Program } from '../program.ts'
 
 // The runtime must load first, because the client and the API keep the timers in variables.
 await import('../runtime/runtime.ts')
 const { createClient } = await import('../../../../src/js/client/client.ts')
-const { calmProfile } = await import('../../scene.ts')
+const { calmPlan } = await import('../calm-plan.ts')
 const { playWholeStack } = await import('../history.ts')
-
-const plan: Plan = {
-  profile: { ...calmProfile(3), fleet: null, hasSessions: true },
-  receiver: 'none',
-  workloads: [],
-  faults: new Set(),
-  secrets: [],
-}
 
 /** One run of the work under the lock. */
 interface Turn extends HeldLock {
@@ -79,7 +70,7 @@ for (const role of ['follower', 'leader'] as const) {
   for (const pings of [false, true]) {
     test(`a holder stops before its lock passes on, when its ${role} freezes (pings: ${pings})`, async () => {
       const turns: Turn[] = []
-      const { world } = await inMacrotask(() => playWholeStack(plan, freeze(role, pings, turns)))
+      const { world } = await inMacrotask(() => playWholeStack(calmPlan, freeze(role, pings, turns)))
       assert.equal(world.violation, null)
       assert.deepEqual(
         turns.map(({ name }) => name),

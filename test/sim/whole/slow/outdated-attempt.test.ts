@@ -8,22 +8,13 @@ import type { Member } from '../../member.ts'
 import type { Site } from '../../site.ts'
 import { inMacrotask } from '../../world/drain.ts'
 import type { Script } from '../history.ts'
-import type { Plan } from '../plan.ts'
 
 // The runtime must load first, because the client and the API keep the timers in variables.
 await import('../runtime/runtime.ts')
 const { createClient } = await import('../../../../src/js/client/client.ts')
-const { calmProfile } = await import('../../scene.ts')
+const { calmPlan } = await import('../calm-plan.ts')
 const { stepsStopWithinMs } = await import('../workloads/saga-workflow.ts')
 const { playWholeStack } = await import('../history.ts')
-
-const plan: Plan = {
-  profile: { ...calmProfile(3), fleet: null, hasSessions: true },
-  receiver: 'none',
-  workloads: [],
-  faults: new Set(),
-  secrets: [],
-}
 
 const faults: Readonly<Record<string, (site: Site, member: Member) => void>> = {
   freezes: ({ world }, { owner }) => owner && world.pause(owner),
@@ -67,7 +58,7 @@ for (const [what, strike] of Object.entries(faults)) {
       site.heal()
       world.run(world.nowMs + 20_000, () => false)
     }
-    const { world } = await inMacrotask(() => playWholeStack(plan, script))
+    const { world } = await inMacrotask(() => playWholeStack(calmPlan, script))
     assert.equal(world.violation, null)
     assert.ok(Number(stepsMs.at(-1)) > cancelledMs, 'the fault has not kept the news from the worker')
     const lateMs = Number(stepsMs.at(-1)) - cancelledMs

@@ -5,21 +5,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inMacrotask } from '../../world/drain.ts'
 import type { Script } from '../history.ts'
-import type { Plan } from '../plan.ts'
 import type { Program } from '../program.ts'
 
 // The runtime must load first, because the client and the API keep the timers in variables.
 await import('../runtime/runtime.ts')
-const { calmProfile } = await import('../../scene.ts')
+const { calmPlan } = await import('../calm-plan.ts')
 const { playWholeStack } = await import('../history.ts')
-
-const plan: Plan = {
-  profile: { ...calmProfile(3), fleet: null, hasSessions: true },
-  receiver: 'none',
-  workloads: [],
-  faults: new Set(),
-  secrets: [],
-}
 
 /** Plays a calm history in which `act` gets the program beside a follower. Resolves with the violation, or null. */
 async function play(act: (program: Program, scene: Parameters<Script>[0]) => void) {
@@ -28,7 +19,7 @@ async function play(act: (program: Program, scene: Parameters<Script>[0]) => voi
     site.await('the script continues', 60_000, () => (site.leader && programs.all.length === 4 ? null : 'no start'))
     act(programs.all.find(({ member }) => member && member !== site.leader) as Program, scene)
   }
-  return (await inMacrotask(() => playWholeStack(plan, script))).world.violation
+  return (await inMacrotask(() => playWholeStack(calmPlan, script))).world.violation
 }
 
 function pause({ owner }: Program, { world }: Parameters<Script>[0], durationMs: number): void {
