@@ -12,7 +12,7 @@ import { libraries } from './package.ts'
 const compiler = join(project, 'node_modules/typescript/bin/tsc')
 const configuration = join(project, 'scripts/tsconfig.types.json')
 /** The types of the client mention only these. The compiler also writes those of the modules behind the API. */
-const published = ['api', 'base', 'bullmq', 'client', 'machine', 'protocol', 'testing']
+const published = ['api', 'base', 'bullmq', 'client', 'listener', 'machine', 'protocol', 'testing']
 
 export async function buildTypes(): Promise<void> {
   const directory = join(project, 'dist/types')

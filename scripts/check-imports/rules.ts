@@ -185,6 +185,7 @@ const folders: Readonly<Record<string, Folder>> = {
     types: ['api'],
   },
   client: { values: [], types: ['api', 'base/errors.ts'] },
+  listener: { values: [], types: [] },
   bullmq: { values: ['client'], types: ['api'] },
   machine: { values: ['client'], types: [] },
   testing: { values: ['client', 'machine'], types: [] },
@@ -255,6 +256,9 @@ const impure =
 /** `raft/` is synchronous. `store/` is not, because its snapshots yield to other work. */
 const asynchronous = /(?<![.\w$])(?:Promise|async|await)\b(?!\??:)/g
 
+/** `listener/` also runs in serverless runtimes, which lack these globals of Node.js. */
+const nodeGlobals = /(?<![.\w$])(?:Buffer|NodeJS|process|global|require|setImmediate)\b(?!\??:)/g
+
 /** Whether a file adds routes to the API. Such a file lends nothing to the others, so that each can change alone. */
 export function addsRoutes(source: string): boolean {
   return /^export function \w+\(\s*route: AddRoute\b/m.test(source)
@@ -286,6 +290,9 @@ export function checkFile(file: string, source: string, routeFiles: readonly str
     const found = [...linesWith(source, impure), ...(folder === 'raft' ? linesWith(source, asynchronous) : [])]
     for (const { line, text } of found) add(line, `${folder}/ is pure: pass ${text} in, or return work for the caller`)
   }
+  if (folder === 'listener')
+    for (const { line, text } of linesWith(source, nodeGlobals))
+      add(line, `listener/ uses only Web APIs, and not ${text}`)
   if (
     file.startsWith('src/') &&
     folder !== 'config' &&
@@ -315,6 +322,8 @@ function checkEverywhere(file: string, { specifier, names }: Import, target: str
 
 function checkFolder(file: string, from: string, imported: Import, target: string | null): string | null {
   const { specifier, typeOnly, names } = imported
+  if (from === 'listener' && folderOf(target ?? '') !== from)
+    return `listener/ uses only Web APIs: it imports only its own files, and not ${specifier}`
   if (target === null) {
     if (pureFolders.includes(from))
       return `${from}/ is pure: it imports no package and no node: module, such as ${specifier}`

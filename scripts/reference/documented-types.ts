@@ -36,6 +36,7 @@ const files = {
   Schedule: 'src/js/client/job-and-lock-calls.ts',
   LockOptions: 'src/js/client/session/locks.ts',
   HooksOptions: 'src/js/client/hooks.ts',
+  CreateListenerOptions: 'src/js/listener/listener.ts',
   StartOptions: 'src/js/machine/types.ts',
   OwnCodes: 'src/js/client/error.ts',
 } as const

@@ -32,7 +32,7 @@ export function optionsPage(types: DocumentedTypes): string {
   const ownOfStart = without(StartOptions, ClientOptions, sameText)
   return page(
     'Options',
-    'the option types in `src/js/client/` and `src/js/machine/`, and from `src/server/store/jobs/settings.ts`',
+    'the option types in `src/js/`, and from `src/server/store/jobs/settings.ts`',
     'These are the options of the TypeScript client. For other languages, see [Python](../clients/python.md) and [Go](../clients/go.md). The variables of a node are in [Settings](settings.md).',
     "A `Duration` is a number of milliseconds, or a string such as `'30s'`, `'10m'` or `'1h30m'`.",
 
@@ -72,6 +72,10 @@ export function optionsPage(types: DocumentedTypes): string {
     'Pass these to `start(options)` of a [machine](../machines/define-machine.md).',
     list(ownOfStart),
     `\`start\` also takes these [options of the client](#options-of-the-client): ${names(without(StartOptions, ownOfStart).map(({ name }) => name))}.`,
+
+    '## Options of a listener',
+    'Pass these to `createListener(options)` of `raft-sidecar/listener`. Give `secret`, and either `commit` for [a database](../webhooks/databases.md), or `each` and `missed` for [a cache](../webhooks/commands.md).',
+    list(types.CreateListenerOptions),
 
     '## Options of hooks',
     'Pass these to `createHooks(options)`. See [the guide to hooks](../webhooks/hooks.md).',

@@ -21,6 +21,7 @@ import { examplesOf } from '../../../tools/cluster/manual-examples.ts'
 import { deadLinksIn } from './dead-links.ts'
 
 const run = promisify(execFile)
+const compiler = join(project, 'node_modules/typescript/bin/tsc')
 
 let directory = ''
 let files: readonly { readonly path: string }[] = []
@@ -70,6 +71,8 @@ test('the package holds the programs, the client, licences, manuals and examples
     'dist/dashboard.html',
     'dist/hooks.cjs',
     'dist/hooks.mjs',
+    'dist/listener.cjs',
+    'dist/listener.mjs',
     'dist/machine.cjs',
     'dist/machine.mjs',
     'dist/main.js',
@@ -126,6 +129,7 @@ test('the installation of a clone in another project builds the package, and its
     'base',
     'bullmq',
     'client',
+    'listener',
     'machine',
     'package.json',
     'protocol',
@@ -183,6 +187,36 @@ test('a machine compiles and runs against the installed package, with `import` a
   for (const [name, text] of Object.entries(programs)) await writeFile(join(directory, name), text)
   await compile('nodenext', ...Object.keys(programs))
   for (const name of ['counter.mjs', 'counter.cjs']) assert.equal(await application(name, {}), 'true 42\n')
+})
+
+test('a listener compiles and runs without anything of Node.js, with `import` and `require`', async () => {
+  for (const name of ['listener.cjs', 'listener.mjs']) {
+    const code = await readFile(join(directory, 'node_modules/raft-sidecar/dist', name), 'utf8')
+    assert.doesNotMatch(code, /\b(require|import)\(|^import |\b(Buffer|process)\b/m)
+  }
+  const program = `
+    import { createListener, type ListenerBatch, type ListenerCommand } from 'raft-sidecar/listener'
+    // @ts-expect-error A cache needs both functions.
+    const incomplete = () => createListener({ secret: null, each(command: ListenerCommand) {} })
+    const listener = createListener({ secret: null, commit: (take): ListenerBatch => take({ position: 7n, timestamp: null }) })
+    listener(new Request('http://localhost', { method: 'POST', body: '{"after":0,"commands":[]}' }))
+      .then(async (response) => console.log(response.status, await response.text()))`
+  for (const name of ['web.mts', 'web.cts']) await writeFile(join(directory, name), program)
+  const options = ['--strict', '--target', 'es2023', '--module', 'nodenext', '--lib', 'es2023,dom', '--types', '']
+  await run(process.execPath, [compiler, ...options, 'web.mts', 'web.cts'], { cwd: directory })
+  for (const name of ['web.mjs', 'web.cjs'])
+    assert.equal(await application(name, {}), '409 {"position":7,"positionTimestamp":null}\n')
+})
+
+test('the types of a listener fit a server of node:http', async () => {
+  const program = `
+    import { createServer } from 'node:http'
+    import { createListener } from 'raft-sidecar/listener'
+    const listener = createListener({ secret: process.env.APP_SECRET, each() {}, missed() {} })
+    createServer(listener)
+    createServer((request, response) => listener(request, response))`
+  await writeFile(join(directory, 'served.mts'), program)
+  await compile('nodenext', '--noEmit', 'served.mts')
 })
 
 test('the program is written in ASCII, so that its source takes one byte per character in memory', async () => {
@@ -244,7 +278,6 @@ test('applications compile against the types of the installed client', async () 
 })
 
 async function compile(module: string, ...others: readonly string[]): Promise<void> {
-  const compiler = join(project, 'node_modules/typescript/bin/tsc')
   const types = ['--types', 'node', '--typeRoots', join(project, 'node_modules/@types')]
   const options = ['--strict', '--target', 'es2023', ...types, '--module', ...module.split(' ')]
   await run(process.execPath, [compiler, ...options, ...others], { cwd: directory })
@@ -255,7 +288,7 @@ test('`import` and `require` offer the same names, also in the default export, a
     import assert from 'node:assert/strict'
 import { isAscii } from 'node:buffer'
     import { createRequire } from 'node:module'
-    for (const path of ['raft-sidecar/client', 'raft-sidecar/hooks']) {
+    for (const path of ['raft-sidecar/client', 'raft-sidecar/hooks', 'raft-sidecar/listener']) {
       const [{ default: all, ...imported }, required] = [await import(path), createRequire(import.meta.url)(path)]
       assert.deepEqual({ ...all }, imported)
       assert.deepEqual(Object.keys(imported).sort(), Object.keys(required).sort())

@@ -1,0 +1,59 @@
+// What an application imports as `raft-sidecar/listener`: the handler for APP_WEBHOOK_URL. This folder uses only Web
+// APIs, so that it also runs in serverless runtimes.
+
+import { type ListenerCommand, parseDelivery } from './batch.ts'
+import { commitBatch, type TakeBatch } from './commit.ts'
+import { handlerFor, type ListenerAnswer, type ListenerHandler, Refused, type SidecarRequest } from './http.ts'
+import { signatureVerifier } from './signature.ts'
+
+export type { ListenerBatch, SavedPosition, TakeBatch } from './commit.ts'
+export type { ListenerCommand, ListenerHandler }
+
+export type CreateListenerOptions = {
+  /**
+   * The node's `APP_SECRET`, which signs its requests. During a rotation it holds two secrets, and both are accepted.
+   * A missing secret throws. `null` turns the check off, so that anything that reaches the route can send commands.
+   */
+  readonly secret: string | readonly string[] | null | undefined
+} & (
+  | {
+      /**
+       * For a database. In one transaction, lock and read the saved position, and call `take({ position, timestamp })`.
+       * Apply the `commands` that it returns, and save its `position` and `timestamp`. Without such a transaction, make
+       * all writes depend on the position still being its `after`.
+       *
+       * `take` throws if the commands do not follow the saved position. Let that error roll the transaction back. After
+       * each batch, `commit` is called once more to see that the position was saved, and `take` throws then too.
+       */
+      readonly commit: (take: TakeBatch) => unknown
+      readonly each?: undefined
+      readonly missed?: undefined
+    }
+  | {
+      /**
+       * For a cache. Called for each command, in order. A command can arrive again, even while its first call still
+       * runs. If `each` throws, the node sends the whole batch again, and later commands wait.
+       */
+      readonly each: (command: ListenerCommand) => unknown
+      /** Required with `each`. Called when commands have left the log undelivered. Drop the whole cache. */
+      readonly missed: () => unknown
+      readonly commit?: undefined
+    }
+)
+
+/** Throws TypeError for options that are missing or contradict each other. */
+export function createListener(options: CreateListenerOptions): ListenerHandler {
+  const given = (['commit', 'each', 'missed'] as const).filter((name) => options?.[name] !== undefined)
+  if (!['commit', 'each,missed'].includes(given.join()) || given.some((name) => typeof options[name] !== 'function'))
+    throw new TypeError('Give the function `commit` for a database, or the functions `each` and `missed` for a cache')
+  const verify = options.secret === null ? null : signatureVerifier(options.secret)
+
+  return handlerFor(async (request: SidecarRequest): Promise<ListenerAnswer> => {
+    if (request.method !== 'POST') throw new Refused(405, 'A listener accepts only POST')
+    const { after, commands, isMissed } = parseDelivery(await (verify ? verify(request) : request.readBody()))
+    if (options.commit) return await commitBatch(options.commit, after, commands)
+    if (isMissed) await options.missed()
+    for (const command of commands) await options.each(command)
+    return { status: 204 }
+  })
+}
