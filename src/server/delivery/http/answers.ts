@@ -51,6 +51,18 @@ export function judgeListenerAnswer(answer: HookAnswer, unixMs: number): Listene
   return isAboutHook(status) ? { ...failure, kind: 'misconfigured' } : withCause(failure, answer)
 }
 
+/** Interprets a listener's answer to a probe. A 2xx means that the listener saves no position. */
+export function judgeProbeAnswer(answer: HookAnswer, unixMs: number): ListenerOutcome {
+  if (answer.status !== 400 && answer.status !== 422) return judgeListenerAnswer(answer, unixMs)
+  const next = 'Let it accept a request whose `commands` is empty, or remove APP_WEBHOOK_PROBE'
+  return unavailable(answer, unixMs, ` to a probe. ${next}`)
+}
+
+/** Whether a 2xx holds a whole page of HTML. Its content type proves nothing: Express sends any text as HTML. */
+export function isWebPage({ status, body }: HookAnswer): boolean {
+  return status >= 200 && status < 300 && /<(!doctype html|html)\b/i.test(body?.slice(0, maxStartLength) ?? '')
+}
+
 /**
  * What frameworks say when they refuse a request before its route runs. Django's page says nothing more than its
  * status. A false match only withholds the advice to skip a command.

@@ -10,6 +10,9 @@ import { dueOf } from '../../store/schedules.ts'
  */
 export const maxRequestBytes = 32 * 1024 * 1024
 
+/** `after` in a probe. No listener has this position, so a listener that compares it answers 409 and writes nothing. */
+export const probeAfter = Number.MAX_SAFE_INTEGER
+
 const comma = 0x2c
 const tail = ']}'
 
@@ -21,6 +24,11 @@ export class ApplyBodyEncoder {
   constructor(cluster: string, node: string, isMissed = false) {
     const missed = isMissed ? '"missed":true,' : ''
     this.#head = `{"cluster":${JSON.stringify(cluster)},"node":${JSON.stringify(node)},${missed}"after":`
+  }
+
+  /** Returns the body of a request that only asks a listener for its position. */
+  encodeProbe(): Buffer {
+    return Buffer.from(`${this.#head}${probeAfter},"probe":true,"commands":[${tail}`)
   }
 
   /** Without `versionAt`, the commands have no version. */

@@ -107,7 +107,7 @@ export class HealthCheck implements HealthGate {
   async #ask(): Promise<Health> {
     try {
       const request = { method: 'GET', path: this.#path, name: 'health', isMomentary: true, body: null } as const
-      const answer = await this.#client.request(request)
+      const answer = await this.#client.request({ ...request, mayRepeat: true })
       const { status } = answer
       if (status >= 200 && status < 300) return healthy
       const cause = answer.redirect === undefined ? '' : `. That is ${redirectClause(answer, 'APP_HEALTH')}`

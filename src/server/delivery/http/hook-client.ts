@@ -6,7 +6,7 @@ import type { Clock } from '../../node/ports.ts'
 import type { AppHeaders } from '../hooks.ts'
 import type { HookAnswer } from './answers.ts'
 import { censorFor } from './censor.ts'
-import { UnsentError, whyNoAnswer } from './no-answer.ts'
+import { isClosedByServer, UnsentError, whyNoAnswer } from './no-answer.ts'
 import { answerOf, baseHeaders, type Response, type ResponseHeaders } from './response.ts'
 import { HttpClient, httpErrors } from './undici.ts'
 import type { WebhookSigner } from './webhook-signature.ts'
@@ -38,8 +38,10 @@ export interface HookRequest {
   readonly body: Buffer | null
   readonly traceparent?: string | null
   readonly headers?: Readonly<Record<string, string>>
+  /** Whether the request may be sent again immediately, if the server has closed a reused connection without answering. */
+  readonly mayRepeat?: boolean | undefined
   /** Called when the answer begins. `cancel` ends the request. */
-  readonly onHeaders?: (headers: ResponseHeaders, cancel: () => void) => void
+  readonly onHeaders?: ((headers: ResponseHeaders, cancel: () => void) => void) | undefined
 }
 
 // A Node server closes an idle connection after 5 s. Closing it earlier avoids a request on a connection that the
@@ -59,6 +61,8 @@ export class HookClient {
   readonly #withoutBody: Record<string, string>
   readonly #withBody: Record<string, string>
   #reader: AnswerReader | null = null
+  /** Whether the open connection has carried an answer. */
+  #isReused = false
   /** Counts the connections that have closed. */
   disconnects = 0
 
@@ -84,7 +88,10 @@ export class HookClient {
       bodyTimeout: timeoutMs,
       maxResponseSize: maxResponseBytes,
     })
-    this.#client.on('disconnect', () => this.disconnects++)
+    this.#client.on('disconnect', () => {
+      this.disconnects++
+      this.#isReused = false
+    })
   }
 
   /** Whether the request in progress has no connection yet. */
@@ -94,19 +101,21 @@ export class HookClient {
 
   /** Rejects with a sentence when there is no complete answer in time. */
   async request(request: HookRequest): Promise<HookAnswer> {
-    const { method, path, body } = request
+    const { method, path } = request
+    const mayRepeat = request.mayRepeat === true && this.#isReused
     const reader = new AnswerReader(request.onHeaders)
-    this.#reader = reader
     // undici's own time-outs begin again with every part of an answer. This one bounds the whole answer.
     const cancel = this.#clock.after(this.#timeoutMs, () =>
-      reader.abort(Object.assign(new Error(`no complete answer within ${this.#timeoutMs} ms`), { code: 'ETIMEDOUT' })),
+      this.#reader?.abort(
+        Object.assign(new Error(`no complete answer within ${this.#timeoutMs} ms`), { code: 'ETIMEDOUT' }),
+      ),
     )
     try {
-      this.#client.dispatch({ method, path, headers: this.#headers(request), body }, reader)
-      const reading = { url: `${this.#origin}${path}`, maxBytes: this.#maxBytes, censor: this.#censor }
-      return answerOf(await reader.answer, reading)
+      return await this.#send(request, reader)
     } catch (error) {
       const { status } = reader
+      const repeated = mayRepeat && status === 0 && isClosedByServer(error) ? await this.#repeat(request) : null
+      if (repeated !== null) return repeated
       if (this.#needsNoBody && status >= 200 && status < 300) return { status, retryAfter: null, body: null }
       // A query may hold a token, and this sentence goes to the log and to every member.
       const target = this.#shownAs ?? `${this.#origin}${path.split('?')[0]}`
@@ -121,6 +130,25 @@ export class HookClient {
   /** Closes the connection. A request in progress fails. */
   async close(): Promise<void> {
     await this.#client.destroy(new Error('this node is closing'))
+  }
+
+  async #send(request: HookRequest, reader: AnswerReader): Promise<HookAnswer> {
+    const { method, path, body } = request
+    this.#reader = reader
+    this.#client.dispatch({ method, path, headers: this.#headers(request), body }, reader)
+    const response = await reader.answer
+    this.#isReused = true
+    return answerOf(response, { url: `${this.#origin}${path}`, maxBytes: this.#maxBytes, censor: this.#censor })
+  }
+
+  /**
+   * Sends a request again, on a new connection. Resolves with null if the first failure must be reported. The first
+   * POST may have taken effect, and only a 2xx or a 409 removes that doubt.
+   */
+  async #repeat(request: HookRequest): Promise<HookAnswer | null> {
+    const answer = await this.#send(request, new AnswerReader(request.onHeaders)).catch(() => null)
+    if (answer === null || request.method === 'GET') return answer
+    return (answer.status >= 200 && answer.status < 300) || answer.status === 409 ? answer : null
   }
 
   #headers({ name, isMomentary, body, headers, traceparent = null }: HookRequest): Record<string, string> {

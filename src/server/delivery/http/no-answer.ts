@@ -45,6 +45,11 @@ export function unanswered(error: unknown, prefix = ''): HookFailure {
   return timeoutCodes.some((code) => hasCode(cause, code)) ? { ...failure, cause: 'timeout' } : failure
 }
 
+/** Whether the server has closed the connection. It may do that to an idle one just as a request is sent. */
+export function isClosedByServer(error: unknown): boolean {
+  return ['UND_ERR_SOCKET', 'ECONNRESET', 'EPIPE'].some((code) => hasCode(error, code)) && !isUnaskedContinue(error)
+}
+
 /** undici closes the connection with this error. */
 function isUnaskedContinue(error: unknown): boolean {
   return hasCode(error, 'UND_ERR_SOCKET') && messageOf(error) === 'bad response'

@@ -20,9 +20,12 @@ interface Reading extends Pick<HookAnswer, 'censor'> {
   readonly maxBytes: number
 }
 
-/** The headers of every request. Without Accept-Encoding, HTTP allows a server to choose any encoding. */
+/**
+ * The headers of every request. Without Accept-Encoding, HTTP allows a server to choose any encoding. Without
+ * User-Agent, common firewalls answer 403.
+ */
 export function baseHeaders(added: AppHeaders = {}): Record<string, string> {
-  return { ...added, 'accept-encoding': 'identity' }
+  return { 'user-agent': 'raft-sidecar', ...added, 'accept-encoding': 'identity' }
 }
 
 /** The response's Content-Encoding, such as gzip. Undefined when it is not encoded. */

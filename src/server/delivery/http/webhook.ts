@@ -78,7 +78,8 @@ export class Webhook implements ApplicationHooks {
 
   async position(): Promise<number | null> {
     const path = `${this.#basePath}/position`
-    const answer = await this.#client.request({ method: 'GET', path, name: 'position', isMomentary: true, body: null })
+    const request = { method: 'GET', path, name: 'position', isMomentary: true, body: null } as const
+    const answer = await this.#client.request({ ...request, mayRepeat: true })
     const position = judgePositionAnswer(answer)
     this.description = position === null ? undescribed : descriptionIn(answer)
     this.#disconnectsBefore = this.#client.disconnects

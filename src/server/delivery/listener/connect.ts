@@ -2,13 +2,14 @@
 
 import type { Listener } from '../../node/ports.ts'
 import type { AppHeaders } from '../hooks.ts'
-import { judgeListenerAnswer } from '../http/answers.ts'
+import { judgeListenerAnswer, judgeProbeAnswer } from '../http/answers.ts'
 import { ApplyBodyEncoder } from '../http/apply-request.ts'
 import { BatchPoster } from '../http/batch-poster.ts'
 import { HealthCheck } from '../http/health.ts'
 import { HookClient } from '../http/hook-client.ts'
 import { WebhookSigner } from '../http/webhook-signature.ts'
 import { ListenerDelivery, type ListenerHook, type ListenerOptions } from './listener.ts'
+import { OddAnswers } from './odd-answers.ts'
 
 interface ConnectOptions extends Omit<ListenerOptions, 'hook' | 'gate'> {
   /** APP_WEBHOOK_URL */
@@ -53,18 +54,26 @@ export function connectListener(options: ConnectOptions): Listener {
     needsNoBody: true,
     shownAs: href === `${origin}/` ? href : `${origin}/***`,
   })
+  const oddAnswers = new OddAnswers(clock, options.logger)
   const poster = new BatchPoster({
     client,
     path: href.slice(origin.length),
     clock,
     timeoutMs,
     maxResponseBytes: null,
+    mayRepeat: true,
+    onHeaders: () => oddAnswers.began(),
   })
   const encoders = { usual: new ApplyBodyEncoder(cluster, node), missed: new ApplyBodyEncoder(cluster, node, true) }
   const hook: ListenerHook = {
-    post({ after, isMissed, commands }) {
-      const body = encoders[isMissed ? 'missed' : 'usual'].encode(after, commands)
-      return poster.post(commands, body, (answer) => judgeListenerAnswer(answer, clock.unixMs()))
+    async post({ after, isMissed, commands }) {
+      const encoder = encoders[isMissed ? 'missed' : 'usual']
+      const isProbe = commands.length === 0
+      const body = isProbe ? encoder.encodeProbe() : encoder.encode(after, commands)
+      const judge = isProbe ? judgeProbeAnswer : judgeListenerAnswer
+      const outcome = await poster.post(commands, body, (answer) => judge(answer, clock.unixMs()))
+      oddAnswers.ended(outcome.http ?? null)
+      return outcome
     },
     get isConnecting() {
       return client.isConnecting

@@ -101,6 +101,10 @@ function deliveryProblem(whose: string, listener: ListenerStatus, status: NodeSt
   if (listener.isStarving)
     return warning('listener-failing', `${whose} has answered so late that requests timed out.`, null)
   const keepsUp = (lagMs !== null && lagMs < maxLagMs) || deliveredIndex >= commitIndex || leader === null
+  if (keepsUp && listener.probeFailure !== undefined) {
+    const what = `${whose} has failed a probe, so its position is unconfirmed: ${sentence(listener.probeFailure)}`
+    return warning('listener-failing', what, isDown ? startIfStopped : null)
+  }
   if (keepsUp && !listener.isStuck) return null
   const state = lagMs === null ? 'has not caught up since its node started' : 'is behind'
   const what = `${whose} ${state}. It has every command through index ${deliveredIndex}. ${kept}`
