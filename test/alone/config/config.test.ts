@@ -360,6 +360,7 @@ describe('the defaults', () => {
       appSecrets: [],
       appHeaders: {},
       appHealth: null,
+      appWebhookProbe: false,
       advertiseAppUrl: null,
       electionTimeoutMinMs: 1000,
       electionTimeoutMaxMs: 2000,

@@ -1,7 +1,8 @@
 // A listener's delivery with a scripted route and a fake clock.
 
 import assert from 'node:assert/strict'
-import { judgeListenerAnswer } from '../../../src/server/delivery/http/answers.ts'
+import { judgeListenerAnswer, judgeProbeAnswer } from '../../../src/server/delivery/http/answers.ts'
+import type { HealthGate } from '../../../src/server/delivery/http/health.ts'
 import { unanswered } from '../../../src/server/delivery/http/no-answer.ts'
 import { ListenerDelivery, type ListenerRequest } from '../../../src/server/delivery/listener/listener.ts'
 import type { DeliveryAttempt } from '../../../src/server/node/ports.ts'
@@ -33,14 +34,16 @@ export function setUp(position = 0) {
   const attempts: DeliveryAttempt[] = []
   async function post(request: ListenerRequest) {
     const { after, isMissed, commands } = request
-    route.calls.push(`${isMissed ? 'missed ' : ''}${after}: ${commands.map(({ index }) => index).join(' ')}`)
+    route.calls.push(
+      `${isMissed ? 'missed ' : ''}${commands.length === 0 ? 'probe' : `${after}: ${commands.map(({ index }) => index).join(' ')}`}`,
+    )
     const answer = await route.answer(request)
     if (answer instanceof Error) return { ...unanswered(answer), http: null }
     const [status, body = '', retryAfter = null] = answer
     const http = { status, body, retryAfter }
-    return { ...judgeListenerAnswer(http, 0), http }
+    return { ...(commands.length === 0 ? judgeProbeAnswer : judgeListenerAnswer)(http, 0), http }
   }
-  async function start() {
+  async function start({ probes = false, gate = null as HealthGate | null } = {}) {
     const listener = new ListenerDelivery({
       hook: { post, isConnecting: route.isConnecting, close: async () => {} },
       place: {
@@ -50,7 +53,8 @@ export function setUp(position = 0) {
           disk.saved = place
         },
       },
-      gate: null,
+      gate,
+      probes,
       clock,
       random: () => 1,
       logger: recordLog([]),

@@ -158,7 +158,7 @@ function Answered({ delivery, status: { id, listener } }: DeliveryProps) {
       </small>
       {answer !== null && <pre>{answer}</pre>}
       {error !== null && !onlyQuotes && <p class="error">{error}</p>}
-      {outcome === 'taken' && <p>The node does not keep the body of a successful answer.</p>}
+      {outcome === 'taken' && answer === null && <p>The node does not keep the body of a successful answer.</p>}
       {outcome === 'taken' && isOperator && listener !== undefined && (
         <div class="buttons">
           <Button act={() => redeliver(id, delivery)}>Redeliver from here…</Button>

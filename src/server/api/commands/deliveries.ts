@@ -27,7 +27,7 @@ const DeliveryResponse = Type.Object({
   durationMs: Type.Number(),
   answer: nullable(
     Type.String(),
-    'The start of the answer, without markup. Null if the answer was empty, or if the application accepted the commands',
+    'The start of the answer, without markup. Null if the answer was empty, or if the application accepted the commands with anything but a web page',
   ),
   error: nullable(Type.String(), 'Why the attempt has failed'),
 })
