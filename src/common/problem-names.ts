@@ -435,6 +435,9 @@ export const problemNames = [
    * to see the requests and the answers, and fix the listener. If requests time out under load, give the listener's
    * route its own threads and database connections.
    *
+   * If only the [probes](../webhooks/listeners.md#the-probe) fail, commands still arrive. Let the listener accept a
+   * request without commands, or remove `APP_WEBHOOK_PROBE`.
+   *
    * If one command fails on every machine, `status` names it. As a last resort, `raft-sidecar skip INDEX --strict`
    * drops that command. **A skip cannot be undone.** Without `--strict`, a listener that has taken the command keeps
    * it, so the databases can differ.

@@ -109,12 +109,10 @@ export async function checkEmergencies(world: World): Promise<void> {
     await setPrice('oil', 6)
     await checkWell(world, prices)
   })
-  // This step comes last, because its warning stays for a day.
-  await world.step('A full disk, and no command until the repair', async () => {
+  await world.step('A full disk, and no further command', async () => {
     await missOnFullDisk('flour')
     await copyDatabase()
-    await setPrice('sugar', 8)
-    await checkDelivered(world, prices)
+    await checkWell(world, prices)
   })
 }
 
