@@ -201,3 +201,11 @@ test('a listener that refuses probes holds back no barrier, and its position sta
     assert.deepEqual([listener.progress.probeFailure, listener.progress.confirmedMs], [undefined, 2000])
   }
 })
+
+test('a listener that echoes the position of a probe is refused, and its report still fits the wire', async () => {
+  const { route, log, start } = setUp(6)
+  log.confirmed = Promise.resolve(6)
+  route.answer = ({ after }) => [409, JSON.stringify({ position: after })]
+  const listener = await start({ probes: true })
+  assert.deepEqual([listener.acknowledgedIndex, listener.progress.ownPosition], [0, 2 ** 48 - 1])
+})

@@ -45,8 +45,8 @@ interface PlaceOptions {
   readonly onFatal: (error: FatalError) => void
 }
 
-/** Largest index that fits into the file of saved delivery progress. No log reaches it. */
-const maxIndex = 2 ** 48 - 1
+/** Largest index that fits into the file of saved delivery progress, and into a member's report. No log reaches it. */
+export const maxIndex = 2 ** 48 - 1
 
 /** This node's record of how far it has delivered the log to its listener, in memory and on disk. */
 export class Place {
