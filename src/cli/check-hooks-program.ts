@@ -46,6 +46,7 @@ Equal SQLite databases can differ in their bytes, so only results and digests ca
 
 A listener gets thousands of commands, with odd JSON and texts, bytes, repeats and a gap.
 It also gets a body of 2 MiB, indexes of 16 digits, and wrong signatures. If it saves its position, its 409 is checked.
+A probe comes last, and shows whether APP_WEBHOOK_PROBE=true is safe. A refusal or a crash then fails no check.
 Empty its database before each run: the checks stop if the first answer is a 409 with a position above 0.`,
     )
     .addHelpText(

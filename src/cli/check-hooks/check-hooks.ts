@@ -63,7 +63,7 @@ async function examineHooks(options: Options, { begin, found }: Progress): Promi
 /** Runs the checks for a listener, an application with one route for all commands. Reports each finding to `found`. */
 async function examineListener(options: Options, { begin, found }: Progress): Promise<void> {
   const { shownUrl, secret, samples } = options
-  // No request can safely probe a listener for data: it may apply any command, and need not survive an empty batch.
+  // No request can safely ask a listener for its data: it may apply any command, and need not survive an empty batch.
   if (!options.allowReset)
     throw usageError(
       `Cannot see whether the listener at ${shownUrl} holds data, and the checks send it thousands of commands. Start a new instance with an empty database, and add --allow-reset`,

@@ -7,6 +7,7 @@ import { Failure, Skip } from '../finding.ts'
 import type { ListenerRoute } from '../listener-route.ts'
 import { last, range, type Subject } from '../subject.ts'
 import { deliverTwice, overlap } from './overlap.ts'
+import { probe } from './probe.ts'
 import { replay } from './replay.ts'
 import { signatures } from './signatures.ts'
 import { largeBatch, taking } from './taking.ts'
@@ -24,8 +25,9 @@ export function listenerChecks(route: ListenerRoute, { tellsPosition }: Subject)
     ...ofHooks('attributes', 'unknown-fields', 'bytes', 'any-json', 'signature', 'signature-rotation'),
     largeBatch(2),
     missed,
-    // Last, because a listener may accept nothing after it.
+    // These come last, because a listener may accept nothing after them.
     largeIndex,
+    probe,
   ]
 }
 

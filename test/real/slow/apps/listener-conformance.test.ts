@@ -148,6 +148,35 @@ for (const [what, [route, checks, sentence, ...options]] of Object.entries(wrong
   })
 }
 
+const onProbe =
+  (answer: Route, route = plain): Route =>
+  (request) =>
+    (request.commands.length === 0 ? answer : route)(request)
+let hasCrashed = false
+const unsafe: Record<string, readonly [Route, sentence: RegExp]> = {
+  'refuses a probe': [onProbe(() => [400], saving()), /answered 400.*with 409 and the position/],
+  'crashes at a probe': [onProbe(calling('destroy')), /no complete answer.*with 2xx/],
+  'hides its position from a probe': [onProbe(plain, saving()), /saves no position/],
+  'tells a probe another position': [onProbe(() => [409, { position: 1 }], saving()), /position 1 instead of/],
+  'fails on a probe with missed': [onProbe(failingOn('"missed":true')), /answered 500/],
+  'fails after a probe': [
+    failing(({ commands }) => {
+      hasCrashed ||= commands.length === 0
+      return hasCrashed && commands.length > 0
+    }),
+    /answered 500/,
+  ],
+}
+for (const [what, [route, sentence]] of Object.entries(unsafe)) {
+  it(`a listener that ${what} passes, and is told to leave the probe out`, async (t) => {
+    const { exitCode, stdout } = await examine(t, route)
+    const last: Checked = JSON.parse(stdout).findings.at(-1)
+    assert.deepEqual([exitCode, last.check, last.status], [0, 'probe', 'skipped'], stdout)
+    assert.match(last.sentence, /^APP_WEBHOOK_PROBE=true is not safe/)
+    assert.match(last.sentence, sentence)
+  })
+}
+
 it('a listener gets no request without --allow-reset or with wrong options, and only one if it has a position', async (t) => {
   const { url, paths } = await serve(t, saving({ position: 41 }))
   const refusals: readonly (readonly [args: readonly string[], message: RegExp, requests: number])[] = [

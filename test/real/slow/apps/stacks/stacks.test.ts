@@ -111,7 +111,10 @@ for (const stack of stacks) {
         }
         const others = await checkHooks(site, ...(receiver === 'listener' ? ['--listener', '--allow-reset'] : []))
         // These two checks need a second instance, and the optional hook.
-        assert.deepEqual(others, receiver === 'hooks' ? ['determinism', 'leadership'] : [])
+        assert.deepEqual(
+          others,
+          receiver === 'hooks' ? ['determinism', 'leadership'] : stack.answersProbes ? [] : ['probe'],
+        )
         if (receiver === 'hooks') {
           assert.equal(await restore(site, stack, ['[]'], { 'content-length': '2', 'raft-length': '3' }), 400)
           // Release 0.9 sends chunks and no length.

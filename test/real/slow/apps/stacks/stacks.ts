@@ -35,6 +35,10 @@ export interface Stack {
   readonly headers?: Readonly<Record<string, string>>
   /** The hooks are on the inner port. */
   readonly hasOwnPool?: boolean
+  /** The application gets the two secrets of a rotation. */
+  readonly takesTwoSecrets?: boolean
+  /** The other listeners refuse a batch without commands. */
+  readonly answersProbes?: boolean
   /** The stack gives its application an empty body in place of one without a length. */
   readonly dropsChunks?: boolean
   servers(place: Place): readonly Command[]
@@ -51,6 +55,8 @@ function hasModules(...names: string[]): boolean {
 export const rack: Stack = {
   name: 'Rack under Puma',
   skip: !(existsSync(puma) && existsSync('/usr/bin/rackup')) && 'needs puma and ruby-rack',
+  takesTwoSecrets: true,
+  answersProbes: true,
   hasOwnPool: true,
   servers({ receiver, port }) {
     const file = receiver === 'hooks' ? join(project, 'docs/examples/rack/config.ru') : 'rack-listener.ru'
@@ -164,7 +170,7 @@ export class Site {
       PATH: process.env.PATH,
       NODE_ENV: 'production',
       PYTHONDONTWRITEBYTECODE: '1',
-      APP_SECRET: secret,
+      APP_SECRET: this.#stack.takesTwoSecrets ? `whsec_${'next'.repeat(8)} ${secret}` : secret,
       PORT: this.#place.innerPort,
       RAFT_APP_URL: this.webhookUrl,
       RAFT_SIDECAR_URL: sidecarUrl,
