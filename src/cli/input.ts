@@ -7,6 +7,7 @@ import { readDurationMs, unitsMs } from '../common/duration.ts'
 import { withScheme } from '../js/client/calls/addresses.ts'
 import { hasCode, messageOf } from '../server/base/errors.ts'
 import { roles } from '../server/config/roles.ts'
+import { parseHttpUrl } from '../server/config/urls.ts'
 import { CliFailure, usageError } from './failure.ts'
 import { losslessJson } from './number-text.ts'
 
@@ -192,12 +193,14 @@ export function parseHooksPath(text: string): string {
   return text
 }
 
-export function parseWebhookPath(text: string): string {
-  if (!/^\/[^\s#]*$/.test(text))
+/** Returns a path with its first slash, or a whole URL. */
+export function parseWebhookTarget(text: string): string {
+  const target = /^\/[^\s#]*$/.test(text) ? text : parseHttpUrl(text)
+  if (target === null)
     throw new InvalidArgumentError(
-      'Give a path such as /commands, with its first slash, and without spaces or #. Give the port as --app-port.',
+      'Give a path such as /commands, with its first slash, or a URL such as http://127.0.0.1:8080/commands. Leave out spaces, passwords and #.',
     )
-  return text
+  return target
 }
 
 /** Accepts any name or id that is not empty. An empty one usually comes from an unset shell variable. */

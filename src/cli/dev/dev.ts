@@ -153,9 +153,10 @@ async function announce({ places, command, options, log }: Run, { stdout }: CliE
   const lines = [
     `Ready. The dashboard is at ${urls[0]}`,
     ...(command.length > 0
-      ? places.map(
-          ({ id, url, application }) =>
-            `${application.name} has PORT=${application.variables.PORT}, and ${id} at ${url}`,
+      ? places.map(({ id, url, application }) =>
+          application
+            ? `${application.name} has PORT=${application.variables.PORT}, and ${id} at ${url}`
+            : `${id} is at ${url}`,
         )
       : [`Clients and the command line use it with RAFT_SIDECAR_URL=${urls.join(',')}`]),
     ...(webhook === undefined
@@ -169,13 +170,15 @@ async function announce({ places, command, options, log }: Run, { stdout }: CliE
   for (const line of lines) await log.write('dev', line)
 }
 
-/** Runs one copy of the application for each node. Resolves with an exit code when all copies have ended. */
+/** Runs the planned copies of the application. Resolves with an exit code when all copies have ended. */
 async function runCopies(run: Run, signal: AbortSignal): Promise<number> {
   const { command, places, guard, log, stop, hurrying, edits } = run
   const tell = () => void log.inform('dev', 'Stopping the application first. Press Ctrl-C again to kill it')
   stop.signal.addEventListener('abort', tell)
   let exitCode: number = cliExitCodes.ok
-  const copies = places.map(async ({ id, application: { name, variables: planned } }) => {
+  const copies = places.map(async ({ id, application }) => {
+    if (application === null) return
+    const { name, variables: planned } = application
     const variables = { ...planned, RAFT_DEV_URL: edits.urlFor(id) }
     const options = { streams: 'pipe', variables, signal, killAfterMs: graceMs, childrenGetGrace: true } as const
     const program = new GuardedProgram(guard, command, options)

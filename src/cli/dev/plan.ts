@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto'
 import { join, resolve } from 'node:path'
 import { exitCodes, FatalError } from '../../server/base/errors.ts'
+import { findAppSecret } from '../../server/config/app-secret.ts'
 import { usageError } from '../failure.ts'
 import { keptPeerPorts } from './kept-data.ts'
 import { freePorts, listenError } from './ports.ts'
@@ -16,8 +17,9 @@ export interface DevOptions {
   readonly appPort?: number
   /** A path on the application's PORT, or true for a port that only the hooks use. */
   readonly hooks?: string | true
-  /** The path and query of a listener on the application's PORT. */
+  /** The path and query of a listener on the application's PORT, or the whole URL of one that all nodes share. */
   readonly webhook?: string
+  readonly probe?: boolean
   readonly verbose?: boolean
   readonly json?: boolean
 }
@@ -27,7 +29,8 @@ export interface PlannedNode {
   readonly id: string
   readonly url: string
   readonly settings: Readonly<Record<string, string>>
-  readonly application: { readonly name: string; readonly variables: Readonly<Record<string, string>> }
+  /** Null if the program does not run beside this node. */
+  readonly application: { readonly name: string; readonly variables: Readonly<Record<string, string>> } | null
 }
 
 const host = '127.0.0.1'
@@ -37,22 +40,30 @@ const usualHooksPort = 8080
 const lastPort = 65_535
 
 export async function planPlaces(options: DevOptions, hasProgram: boolean, temporary: string): Promise<PlannedNode[]> {
-  const { nodes, port, data, hooks, webhook } = options
+  const { nodes, port, data, hooks, webhook, probe } = options
+  if (probe && webhook === undefined) throw usageError('Cannot use --probe without a listener: add --webhook')
+  const sharedUrl = webhook === undefined || webhook.startsWith('/') ? null : webhook
   const apiPorts = port === 0 ? await freePorts(nodes) : portsFrom(port, nodes, '--port')
   const advice = 'Stop any earlier dev. Otherwise give another one with --port, or --port 0 for any free one'
   if (port !== 0) await refuseTaken(apiPorts, advice)
-  const appPorts = await appPortsOf(options, hasProgram, apiPorts)
+  const appPorts =
+    sharedUrl !== null && hasProgram
+      ? await sharedPortOf(sharedUrl, options, apiPorts)
+      : await appPortsOf(options, hasProgram, apiPorts)
   const hooksPorts = hooks === true && hasProgram ? await freePorts(nodes) : appPorts
   const peerPorts = data === undefined ? await freePorts(nodes) : await keptPeerPorts(resolve(data), nodes)
   if (data !== undefined && nodes > 1)
     await refuseTaken(peerPorts, `The nodes in ${data} need it: does another dev use that data?`)
   const members = peerPorts.map((peerPort, at) => `n${at + 1}=${host}:${peerPort}`).join(',')
   // It replaces the secret of a real installation, with which a copy would refuse these nodes.
-  const secret =
-    (hooks ?? webhook) !== undefined && hasProgram ? { APP_SECRET: `whsec_${randomBytes(24).toString('base64')}` } : {}
+  const drawn = (hooks ?? webhook) !== undefined && hasProgram ? `whsec_${randomBytes(24).toString('base64')}` : null
+  // A shared function often runs elsewhere, where `dev` cannot give it a secret.
+  const appSecret = (sharedUrl && findAppSecret(undefined)) || drawn
+  const secret = appSecret === null ? {} : { APP_SECRET: appSecret }
+  const urlOf = (apiPort: number) => `http://${host}:${apiPort}`
   return apiPorts.map((apiPort, at) => {
     const id = `n${at + 1}`
-    const url = `http://${host}:${apiPort}`
+    const url = urlOf(apiPort)
     const appUrl = `http://${host}:${appPorts[at]}`
     const hooksUrl = hooks && `http://${host}:${hooksPorts[at]}${hooks === true ? '/raft' : hooks}`
     const settings = {
@@ -66,14 +77,15 @@ export async function planPlaces(options: DevOptions, hasProgram: boolean, tempo
       // The node then needs little of the disk, and starts faster.
       SEGMENT_BYTES: '2MiB',
       DISK_RESERVE_BYTES: '0',
-      ...(appPorts.length > 0 && { ADVERTISE_APP_URL: appUrl }),
+      ...(at < appPorts.length && { ADVERTISE_APP_URL: appUrl }),
       ...(hooksUrl && { APP_URL: hooksUrl }),
-      ...(webhook && { APP_WEBHOOK_URL: `${appUrl}${webhook}` }),
+      ...(webhook && { APP_WEBHOOK_URL: sharedUrl ?? `${appUrl}${webhook}` }),
+      ...(probe && { APP_WEBHOOK_PROBE: 'true' }),
       ...secret,
     }
     // Python would hold back what it prints to a pipe.
     const variables = {
-      RAFT_SIDECAR_URL: url,
+      RAFT_SIDECAR_URL: sharedUrl === null ? url : apiPorts.map(urlOf).join(','),
       RAFT_NODE: id,
       PORT: `${appPorts[at]}`,
       PYTHONUNBUFFERED: '1',
@@ -81,14 +93,23 @@ export async function planPlaces(options: DevOptions, hasProgram: boolean, tempo
       RAFT_APP_URL: hooksUrl ?? '',
       ...secret,
     }
-    return { id, url, settings, application: { name: `app${at + 1}`, variables } }
+    return { id, url, settings, application: at < appPorts.length ? { name: `app${at + 1}`, variables } : null }
   })
+}
+
+/** The program behind a shared URL runs once, by default on the port of that URL. */
+async function sharedPortOf(url: string, options: DevOptions, apiPorts: readonly number[]): Promise<number[]> {
+  const port = Number(new URL(url).port)
+  if (port === 0 || options.appPort !== undefined) return await appPortsOf({ ...options, nodes: 1 }, true, apiPorts)
+  if (apiPorts.includes(port)) throw usageError(`Cannot use port ${port} in --webhook: a node has it. Give another one`)
+  await refuseTaken([port], 'If your listener already runs there, leave out the program')
+  return [port]
 }
 
 /** Empty when there is no application. */
 async function appPortsOf(options: DevOptions, hasProgram: boolean, apiPorts: readonly number[]): Promise<number[]> {
   const { nodes, port, hooks, appPort = hooks === true && !hasProgram ? usualHooksPort : undefined } = options
-  if (!hasProgram && (hooks ?? options.webhook) === undefined) return []
+  if (!hasProgram && hooks === undefined && !options.webhook?.startsWith('/')) return []
   if (!hasProgram && !appPort)
     throw usageError('Cannot send webhooks without an application: give its program after --, or its --app-port')
   if ((appPort ?? port) === 0) return await freePorts(nodes)

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
+import { createServer as createHttpServer } from 'node:http'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -11,6 +12,7 @@ import { project } from '../../../../scripts/build/compile.ts'
 import { freePorts } from '../../../../scripts/harness/ports.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { listenError } from '../../../../src/cli/dev/ports.ts'
+import { createListener } from '../../../../src/js/listener/listener.ts'
 import { openDesk } from './dev-desk.ts'
 
 const dev = ['dev', '--port', '0']
@@ -84,6 +86,8 @@ test('dev and RAFT_SIDECAR_URL refuse what cannot work, and say what to do', asy
     [[...dev, '--webhook', '/commands'], 2, 'give its program after --'],
     [[...dev, '--webhook', 'commands', '--', 'true'], 2, 'Give a path such as /commands, with its first slash'],
     [[...dev, '--webhook', '/commands', '--hooks', '--', 'true'], 2, "cannot be used with option '--hooks"],
+    [[...dev, '--probe', '--', 'true'], 2, 'Cannot use --probe without a listener'],
+    [[...dev, '--webhook', `http://127.0.0.1:${port}/`, '--', 'true'], 69, 'leave out the program'],
     [[...dev, '--', './missing'], 127, 'there is no such program'],
     [['status'], 78, 'Cannot use an address in RAFT_SIDECAR_URL. Give http://host:port'],
   ] as const) {
@@ -118,6 +122,47 @@ test('with --webhook, each copy gets signed commands at exactly that path, and t
   assert.equal((await fetch(`${target}&timeout=60s`, { method: 'POST', headers, body })).status, 200)
   const [, suggested = ''] = await run.printed(/npx raft-sidecar (deliveries .*)\n/)
   assert.match((await desk.start(suggested.split(' ')).ended).stdout, /{"hello":"world"}\n {2}answer {2}200 /)
+})
+
+/** Prints each request that its secret has signed. */
+const sharedListener = `
+  const { Webhook } = require(${JSON.stringify(join(project, 'node_modules/standardwebhooks'))})
+  console.log('nodes', process.env.RAFT_SIDECAR_URL)
+  require('node:http').createServer(async (request, response) => {
+    const body = await require('node:stream/consumers').text(request)
+    const { node, probe, commands } = new Webhook(process.env.APP_SECRET).verify(body, request.headers)
+    console.log('heard', node, request.url, probe ? 'probe' : commands[0].command)
+    response.end()
+  }).listen(process.env.PORT, '127.0.0.1')`
+
+test('with a URL as --webhook, all nodes call one copy, and --probe lets them ask it', async (t) => {
+  const desk = await openDesk(t)
+  const [port] = await freePorts(1)
+  const options = ['--nodes', '2', '--webhook', `http://127.0.0.1:${port}/shared?a=1`, '--probe']
+  const run = desk.start([...dev, ...options, '--', process.execPath, '--eval', sharedListener])
+  const [, urls = ''] = await run.printed(/^app1 \| nodes (.*)\n/m)
+  assert.equal(new Set(urls.split(',')).size, 2)
+  for (const id of ['n1', 'n2']) await run.printed(new RegExp(`^app1 \\| heard ${id} /shared\\?a=1 probe\n`, 'm'))
+  run.child.kill('SIGTERM')
+  assert.doesNotMatch((await run.ended).stdout, /app2/)
+})
+
+test('a listener at a URL needs no program, and gets commands that its own APP_SECRET has signed, but no probe', async (t) => {
+  const desk = await openDesk(t)
+  const APP_SECRET = `whsec_${Buffer.alloc(24, 'a').toString('base64')}`
+  const heard: unknown[] = []
+  const listener = createListener({ secret: APP_SECRET, each: ({ command }) => heard.push(command), missed() {} })
+  let requests = 0
+  const server = createHttpServer(listener).on('request', () => requests++)
+  t.after(() => server.close().closeAllConnections())
+  const [port] = await freePorts(1)
+  await once(server.listen(port, '127.0.0.1'), 'listening')
+  const run = desk.start([...dev, '--webhook', `http://127.0.0.1:${port}`], { APP_SECRET })
+  const [, url] = await run.printed(/The dashboard is at (\S+)\n/)
+  const client = desk.clientAt(url)
+  await client.barrier({ wait: 'delivered', timeoutMs: 60_000 })
+  await client.propose('hello', { wait: 'delivered', timeoutMs: 60_000 })
+  assert.deepEqual([heard, requests], [['hello'], 1])
 })
 
 test('dev ends with the exit code of its application, after its last line', async (t) => {
