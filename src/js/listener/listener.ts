@@ -20,7 +20,7 @@ export type CreateListenerOptions = {
       /**
        * For a database. In one transaction, lock and read the saved position, and call `take({ position, timestamp })`.
        * Apply the `commands` that it returns, and save its `position` and `timestamp`. Without such a transaction, make
-       * all writes depend on the position still being its `after`.
+       * all writes depend on the position still being its `after`, and throw if it is not.
        *
        * `take` throws if the commands do not follow the saved position. Let that error roll the transaction back. After
        * each batch, `commit` is called once more to see that the position was saved, and `take` throws then too.

@@ -40,6 +40,15 @@ describe('the check reports', () => {
       'export async function f() {}',
       'raft/ is pure: pass async in, or return work for the caller',
     ],
+    ['src/js/listener/a.ts', "Buffer.from('')", 'listener/ uses only Web APIs, and not Buffer'],
+    ...['node:http', '../../common/lists.ts'].map(
+      (path) =>
+        [
+          'src/js/listener/a.ts',
+          `import type { A } from '${path}'`,
+          `listener/ uses only Web APIs: it imports only its own files, and not ${path}`,
+        ] as const,
+    ),
     ['src/server/raft/a.ts', 'process.exit(1)', 'raft/ is pure: pass process in, or return work for the caller'],
     ...[
       ['writes', 'status'],
