@@ -15,7 +15,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 const { PORT = 3000, RAFT_SIDECAR_URL = 'http://127.0.0.1:4001' } = process.env
 const token = credential('API_TOKEN')
 // A node has two secrets during a rotation, and may have none.
-const secrets = credential('APP_SECRET').match(/(?<=whsec_)\S+/g) ?? []
+const secrets = credential('APP_SECRET').match(/(?<=whsec_)[^\s,]+/g) ?? []
 const maxBatchBytes = 2 * 1024 * 1024
 
 const cache = new Map()
@@ -39,7 +39,7 @@ async function answer(request) {
   return [404, 'There is no such route']
 }
 
-/** The listener. A command may arrive twice, which is harmless for a cache. */
+/** The listener. A command may arrive twice, which is harmless for a cache. A probe has no commands. */
 async function receive(request) {
   if (!(Number(request.headers['content-length']) <= maxBatchBytes)) return [413, 'Send a length of at most 2 MiB']
   const body = await buffer(request)

@@ -10,7 +10,7 @@ const { RAFT_SIDECAR_URL = 'http://127.0.0.1:4001', HOST = '127.0.0.1', PORT = 8
 const token = credential('API_TOKEN')
 const secret = credential('APP_SECRET')
 // application@.service passes "none" when the node has no secret.
-const webhook = secret && secret !== 'none' ? new Webhook(secret) : null
+const hasSecret = secret && secret !== 'none'
 
 // PGHOST, PGUSER, PGPASSWORD and PGDATABASE name the database.
 const pool = new pg.Pool({ max: 10, connectionTimeoutMillis: 10_000, query_timeout: 20_000 })
@@ -31,6 +31,7 @@ app.post('/raft/commands', express.raw({ type: () => true, limit: '2mb' }), asyn
   const conflict = await transaction('BEGIN', async (db) => {
     const [saved] = (await db.query('SELECT position, timestamp FROM raft FOR UPDATE')).rows
     const position = Number(saved.position) // pg returns a bigint as a string.
+    // No position equals the `after` of a probe, so a probe also ends here.
     if (position !== after) return { position, positionTimestamp: saved.timestamp }
     for (const entry of commands) await apply(db, entry)
     const last = commands.at(-1)
@@ -67,7 +68,7 @@ app.get('/comments/:page', async (request, response) => {
   response.json(rows.map(({ id, text }) => ({ id: Number(id), text })))
 })
 
-/** The comparison catches a database that has lost commands, as after its restore. The next proposal refills it. */
+/** The comparison catches a database that has lost commands, as after its restore, until the node has refilled it. */
 async function read(query) {
   const { position } = await callNode('/v1/barrier?wait=delivered')
   return await transaction('BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY', async (db) => {
@@ -102,13 +103,27 @@ function isComment(command) {
 function verifiedBatch({ body = '', headers }) {
   let batch
   try {
-    batch = webhook ? webhook.verify(body, headers) : JSON.parse(body)
+    batch = hasSecret ? verify(secret, body, headers) : JSON.parse(body)
   } catch (error) {
     throw httpError(error instanceof SyntaxError ? 400 : 401, error.message)
   }
   const indexes = Array.isArray(batch?.commands) ? batch.commands.map((entry) => entry?.index) : []
-  if (indexes.length > 0 && [batch.after, ...indexes].every(Number.isSafeInteger)) return batch
+  if ((indexes.length > 0 || batch?.probe) && [batch.after, ...indexes].every(Number.isSafeInteger)) return batch
   throw httpError(400, 'The body is not a batch of commands.')
+}
+
+/** Returns the parsed body, or throws. APP_SECRET holds two secrets during a rotation. */
+function verify(appSecret, rawBody, headers) {
+  const plainHeaders = Object.fromEntries(new Headers(headers))
+  let refusal
+  for (const each of appSecret.trim().split(/[\s,]+/)) {
+    try {
+      return new Webhook(each).verify(rawBody, plainHeaders)
+    } catch (error) {
+      refusal = error
+    }
+  }
+  throw refusal
 }
 
 async function transaction(begin, work) {
@@ -120,7 +135,8 @@ async function transaction(begin, work) {
     db.release()
     return result
   } catch (error) {
-    db.release(true) // Closes the connection, which rolls the transaction back.
+    // Given an error, `release` closes the connection, which also rolls the transaction back.
+    await db.query('ROLLBACK').then(() => db.release(), db.release)
     throw error
   }
 }
@@ -142,5 +158,5 @@ function httpError(status, message) {
 function credential(name) {
   const { [name]: value, CREDENTIALS_DIRECTORY: directory } = process.env
   const file = `${directory}/${name}`
-  return value ?? (directory && existsSync(file) ? readFileSync(file, 'utf8').trim() : null)
+  return value ?? (directory && existsSync(file) ? readFileSync(file, 'utf8').trim() : undefined)
 }

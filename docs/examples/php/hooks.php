@@ -28,13 +28,16 @@ function digest(SQLite3 $db): string {
 }
 
 function is_signed(string $content): bool {
-    if (!preg_match('~^whsec_([A-Za-z0-9+/]{32,}=*)$~', getenv('APP_SECRET'), $secret))
+    // A node has two secrets during a rotation.
+    if (!preg_match_all('~whsec_([A-Za-z0-9+/]{32,}=*)~', getenv('APP_SECRET'), $secrets))
         respond(500, ['error' => 'set APP_SECRET in the pool of the hooks']);
     $id = $_SERVER['HTTP_WEBHOOK_ID'] ?? '';
     $time = $_SERVER['HTTP_WEBHOOK_TIMESTAMP'] ?? '';
-    $wanted = 'v1,' . base64_encode(hash_hmac('sha256', "$id.$time.$content", base64_decode($secret[1]), true));
-    foreach (explode(' ', $_SERVER['HTTP_WEBHOOK_SIGNATURE'] ?? '') as $given)
-        if (hash_equals($wanted, $given)) return abs(time() - (int) $time) <= 300;
+    foreach ($secrets[1] as $secret) {
+        $wanted = 'v1,' . base64_encode(hash_hmac('sha256', "$id.$time.$content", base64_decode($secret), true));
+        foreach (explode(' ', $_SERVER['HTTP_WEBHOOK_SIGNATURE'] ?? '') as $given)
+            if (hash_equals($wanted, $given)) return abs(time() - (int) $time) <= 300;
+    }
     return false;
 }
 

@@ -8,15 +8,16 @@ require 'openssl'
 require 'rack'
 
 module Webhook
-  KEY = ENV.fetch('APP_SECRET').strip[%r{\Awhsec_([A-Za-z0-9+/]{32,}=*)\z}, 1]&.unpack1('m') or
-    abort 'Set APP_SECRET to the secret of the node.'
+  # A node has two secrets during a rotation.
+  KEYS = ENV.fetch('APP_SECRET').scan(%r{(?<=whsec_)[A-Za-z0-9+/]{32,}=*}).map { |secret| secret.unpack1('m') }
+  abort 'Set APP_SECRET to the secret of the node.' if KEYS.empty?
   # An escaped backslash, a whole emoji, or half of one.
   ESCAPES = /\\(?:\\|ud[89ab]\h\h\\ud[c-f]\h\h|(ud[89a-f]\h\h))/i
 
   def self.signed?(env, content)
     id, time, signatures = %w[ID TIMESTAMP SIGNATURE].map { |name| env["HTTP_WEBHOOK_#{name}"].to_s }
-    wanted = "v1,#{[OpenSSL::HMAC.digest('SHA256', KEY, "#{id}.#{time}.".b + content)].pack('m0')}"
-    signatures.split.any? { |given| Rack::Utils.secure_compare(wanted, given) } &&
+    wanted = KEYS.map { |key| "v1,#{[OpenSSL::HMAC.digest('SHA256', key, "#{id}.#{time}.".b + content)].pack('m0')}" }
+    wanted.product(signatures.split).any? { |pair| Rack::Utils.secure_compare(*pair) } &&
       (Time.now.to_i - time.to_i).abs <= 300
   end
 

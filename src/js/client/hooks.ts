@@ -53,6 +53,10 @@ export type HooksOptions = OtherOptions &
         /**
          * Applies several commands, either all or none, as in a database transaction. Returns one result for each
          * command, or nothing if all results are null.
+         *
+         * It is called as `applyBatch(commands, after)`. `after` is the position that the commands follow: the index of
+         * the previous command, or 0. Compare it with the saved position inside the transaction, and throw if they
+         * differ.
          */
         readonly applyBatch: ApplyBatch
         readonly apply?: undefined
@@ -153,7 +157,12 @@ const known: Readonly<Record<keyof HooksOptions, true>> = {
   onError: true,
 }
 
-/** Throws TypeError for options that are invalid or contradict each other. */
+/**
+ * Each instance needs a state of its own, because every instance applies every command. For a database that instances
+ * share, use `createListener` of `raft-sidecar/listener`.
+ *
+ * Throws TypeError for options that are invalid or contradict each other.
+ */
 export function createHooks(options: HooksOptions): Hooks {
   const { position = null, snapshot, restore, leadership, maxBodyBytes = 32 * 1024 * 1024 } = options
   const { apply = null, applyBatch = null, onError = (error: unknown) => console.error(error) } = options

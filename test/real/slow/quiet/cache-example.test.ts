@@ -110,6 +110,7 @@ it('the listener accepts both secrets and any command, and survives other input'
   const statusOf = async (request: RequestInit) => (await fetch(`${url}/raft/commands`, request)).status
   const page = async () => await (await fetch(`${url}/pages/home`)).text()
   const commands = [null, 1, 'drop', [], { drop: { toString: 1 } }, undefined].map((command) => ({ command }))
+  const probe = { after: Number.MAX_SAFE_INTEGER, probe: true, missed: true, commands: [] }
   const cached = await page()
   for (const name of ['new', 'old']) assert.equal(await statusOf(signed(secretOf(name), { commands })), 200)
   assert.equal(await statusOf(signed(secretOf('new'), { commands }, new Date(Date.now() - 600_000))), 401)
@@ -118,7 +119,7 @@ it('the listener accepts both secrets and any command, and survives other input'
   assert.equal(await statusOf({ method: 'POST', body: new Blob(['{}']).stream(), duplex: 'half' }), 413)
   assert.equal((await fetch(`${url}//%`)).status, 404)
   assert.equal(await page(), cached)
-  for (const batch of [{ commands: [{ command: { drop: 'home' } }] }, { commands, missed: true }]) {
+  for (const batch of [{ commands: [{ command: { drop: 'home' } }] }, { commands, missed: true }, probe]) {
     const before = await page()
     await until('the clock to advance', () => !before.includes(new Date().toISOString()))
     assert.equal(await statusOf(signed(secretOf('new'), batch)), 200)

@@ -40,9 +40,9 @@ async function startInstance(t: TestContext, node: SidecarProcess) {
   node.env = { ...node.env, APP_SECRET: secret, ...Object.fromEntries(settings.map((line) => line.split('='))) }
 
   /** Like `systemctl restart`, this does not wait until the program works. */
-  async function restart(program: string): Promise<void> {
+  async function restart(program: string, appSecret = secret): Promise<void> {
     await application.stop()
-    const env = { ...database.env, RAFT_SIDECAR_URL: node.apiUrl, PORT: port, APP_SECRET: secret }
+    const env = { ...database.env, RAFT_SIDECAR_URL: node.apiUrl, PORT: port, APP_SECRET: appSecret }
     application.run([process.execPath, '--input-type=module', '--eval', program], { cwd: project, env })
   }
 

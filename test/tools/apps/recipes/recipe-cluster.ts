@@ -15,6 +15,8 @@ import { createClient } from '../../../../src/js/client/client.ts'
 import { pythonEnv } from '../service-process.ts'
 
 export const secret = `whsec_${Buffer.from('the secret of the recipes').toString('base64')}`
+/** The other secret during a rotation. */
+export const nextSecret = `whsec_${Buffer.from('the next secret of the recipes').toString('base64')}`
 /** The tests replay fewer entries than this before they ask for a snapshot. */
 const snapshotThreshold = 40
 

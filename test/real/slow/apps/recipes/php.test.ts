@@ -8,7 +8,7 @@ import { promisify } from 'node:util'
 import { Webhook } from 'standardwebhooks'
 import { sidecarProgram } from '../../../../../scripts/build/compile.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
-import { RecipeCluster, secret } from '../../../../tools/apps/recipes/recipe-cluster.ts'
+import { nextSecret, RecipeCluster, secret } from '../../../../tools/apps/recipes/recipe-cluster.ts'
 import { examplesOf } from '../../../../tools/cluster/manual-examples.ts'
 import { PhpSite, token, whyNoPhp } from './php-site.ts'
 
@@ -34,8 +34,8 @@ async function addNote({ url }: PhpSite, text: string): Promise<number | null> {
 }
 
 describe('the recipe for PHP', { skip: whyNoPhp() }, () => {
-  it('passes check-hooks', async (t) => {
-    const [one, other] = [await PhpSite.start(t, null), await PhpSite.start(t, null)]
+  it('passes check-hooks, also with the two secrets of a rotation', async (t) => {
+    const [one, other] = [await PhpSite.start(t, null), await PhpSite.start(t, null, `${nextSecret} ${secret}`)]
     const options = ['--secret', secret, '--command', '{"text":"note {n}"}', '--timeout-ms', '60000']
     const args = [sidecarProgram, 'check-hooks', one.hooksUrl, '--peer', other.hooksUrl, ...options]
     const { stdout } = await promisify(execFile)(process.execPath, args).catch((error) =>

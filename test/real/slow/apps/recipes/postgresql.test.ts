@@ -6,14 +6,17 @@ import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { Webhook } from 'standardwebhooks'
 import { until } from '../../../../../scripts/harness/until.ts'
-import { page, startService } from '../../../../tools/apps/recipes/comments-service.ts'
+import { page, recipe, startService } from '../../../../tools/apps/recipes/comments-service.ts'
 import { whyNoPostgresql } from '../../../../tools/apps/recipes/postgresql-server.ts'
-import { printedBlocks, secret } from '../../../../tools/apps/recipes/recipe-cluster.ts'
+import { nextSecret, printedBlocks, secret } from '../../../../tools/apps/recipes/recipe-cluster.ts'
 import { command } from '../../../../tools/cluster/command.ts'
+
+const route = /^app\.post\('\/raft\/commands'.*?^}\)$/ms.exec(recipe)?.[0] ?? assert.fail('The example has no listener')
+const withLibrary = recipe.replace(route, () => printedBlocks(page, 'js')[0])
 
 test('the recipe for PostgreSQL works', { skip: whyNoPostgresql }, async (t) => {
   const { cluster, instances } = await startService(t, 1)
-  const [{ node, application, database, url, call, isHealthy, write, read }] = instances
+  const [{ node, application, database, url, call, restart, isHealthy, write, read }] = instances
   const texts = async () => (await until(read)).map(({ text }) => text)
   const emptyDatabase = () => database.query('DELETE FROM comments; UPDATE raft SET position = 0, timestamp = NULL')
 
@@ -60,12 +63,27 @@ test('the recipe for PostgreSQL works', { skip: whyNoPostgresql }, async (t) => 
     },
   )
 
-  await t.test('a database that went back answers no read until the next command has refilled it', async () => {
+  await t.test('a database that went back answers no stale read, and is refilled without a command', async () => {
     const before = await texts()
     await emptyDatabase()
-    assert.equal(await read(), null)
-    await until(() => write('next'))
-    assert.deepEqual(await texts(), [...before, 'next'])
+    assert.deepEqual(await texts(), before)
+  })
+
+  await t.test('the listener starts and receives with the two secrets of a rotation', async () => {
+    const before = await texts()
+    await restart(recipe, `${nextSecret} ${secret}\n`)
+    await until(() => write('rotated'))
+    assert.deepEqual(await texts(), [...before, 'rotated'])
+  })
+
+  await t.test('the library of the page can replace the route, and refills the database too', async () => {
+    const before = await texts()
+    await restart(withLibrary)
+    await emptyDatabase()
+    await until(() => write('library'))
+    assert.deepEqual(await texts(), [...before, 'library'])
+    await restart(recipe)
+    await until(isHealthy)
   })
 
   // From here on, the test takes the place of the node.
@@ -91,19 +109,22 @@ test('the recipe for PostgreSQL works', { skip: whyNoPostgresql }, async (t) => 
     assert.deepEqual(await database.query('SELECT id FROM comments'), [{ id: String(index) }])
   })
 
-  await t.test('the listener passes check-hooks', async () => {
-    await emptyDatabase()
-    const options = ['--allow-reset', '--timeout-ms', '60000', '--command', '{"page":"home","text":"number {n}"}']
-    const { exitCode, out, error } = await command(
-      node,
-      'check-hooks',
-      '--listener',
-      `${url}/raft/commands`,
-      ...options,
-    )
-    assert.equal(exitCode, 0, out + error)
-    assert.match(out, / 0 failed, 0 skipped/)
-  })
+  for (const [name, program] of Object.entries({ 'plain listener': recipe, library: withLibrary }))
+    await t.test(`the ${name} passes check-hooks`, async () => {
+      await restart(program)
+      await until(isHealthy)
+      await emptyDatabase()
+      const options = ['--allow-reset', '--timeout-ms', '60000', '--command', '{"page":"home","text":"number {n}"}']
+      const { exitCode, out, error } = await command(
+        node,
+        'check-hooks',
+        '--listener',
+        `${url}/raft/commands`,
+        ...options,
+      )
+      assert.equal(exitCode, 0, out + error)
+      assert.match(out, / 0 failed, 0 skipped/)
+    })
 
   assert.deepEqual([...application.surprises, ...cluster.surprises], [])
 })
