@@ -157,7 +157,8 @@ export interface AddMemberOptions extends MembershipOptions {
 /**
  * Calls are repeated until their deadline if the failure may be transient. Calls for the current state (`leader`,
  * `status`, …) are sent only once. With several addresses, "this node" is the first one for `barrier`, `isLeader`,
- * `snapshot` and deliveries. For all other calls, it is the one in use.
+ * `snapshot` and deliveries. For all other calls, it is the one in use. With `sharedListener`, any node can serve
+ * `wait: 'delivered'`.
  */
 export interface Client extends JobAndLockCalls, Operations {
   /**
@@ -252,6 +253,7 @@ const membership = { ...retried, dryRun: '?dryRun' } as const
 export function createClient(options: ClientOptions = {}): Client {
   const known = {
     url: true,
+    sharedListener: true,
     token: true,
     fetch: true,
     retryUnreachable: true,
@@ -295,11 +297,11 @@ export function createClient(options: ClientOptions = {}): Client {
       proposeBatch(caller, commands, options) as Promise<never>,
     kv: createKeyValue(caller, transactions, session),
     transaction: (transaction, options) => transactions.run(transaction, options),
-    barrier: async (options?: BarrierOptions) =>
-      await caller.callRequest<never>(
-        toFirst(requestOf('barrier', 'GET /v1/barrier', options, { ...retried, mode: '?mode', wait: '?wait' })),
-        options,
-      ),
+    async barrier(options?: BarrierOptions) {
+      const request = requestOf('barrier', 'GET /v1/barrier', options, { ...retried, mode: '?mode', wait: '?wait' })
+      const node = options?.wait === 'delivered' ? caller.nodes.ofListener : caller.nodes.first
+      return await caller.callRequest<never>({ ...request, node }, options)
+    },
     leader: (options) => leader('leader', options),
     isLeader: async (options) => (await leader('isLeader', options, caller.nodes.first))?.self === true,
     watch: (options) => watchCommands(caller, options),

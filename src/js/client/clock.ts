@@ -13,9 +13,10 @@ export type Cancel = () => void
 const { setTimeout, clearTimeout, setImmediate } = timers
 /**
  * Whether the timers are real. They are fake if a test runner's set-up file has faked them before this file was loaded.
+ * In a Cloudflare Worker, the real `setImmediate` is a bound function.
  */
 const areReal = Object.entries({ setTimeout, clearTimeout, setImmediate }).every(
-  ([name, timer]) => timer.name === name && !('clock' in timer),
+  ([name, timer]) => timer.name.replace(/^bound /, '') === name && !('clock' in timer),
 )
 
 /** The longest delay that Node's timers support, 24 days. With a longer delay, they fire immediately. */

@@ -10,10 +10,20 @@ export interface Json {
   stringify(value: unknown): string | undefined
 }
 
-/** Marks a number that JSON.parse and JSON.stringify handle as a string. No other string begins like this. */
-const mark = `${randomUUID()}:`
 const number = /^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?$/
-const marked = new RegExp(`"${mark}([^"]+)"`, 'g')
+let marking: { readonly mark: string; readonly marked: RegExp } | undefined
+
+/**
+ * `mark` begins a number that JSON.parse and JSON.stringify handle as a string. No other string begins like this. It is
+ * drawn at its first use, because a Cloudflare Worker may draw no random value while it loads.
+ */
+function marks(): NonNullable<typeof marking> {
+  if (marking === undefined) {
+    const mark = `${randomUUID()}:`
+    marking = { mark, marked: new RegExp(`"${mark}([^"]+)"`, 'g') }
+  }
+  return marking
+}
 
 /**
  * `fromDigits` gets the digits of each number, and returns the value for it, or undefined for an ordinary number.
@@ -25,6 +35,7 @@ export function createJson(
 ): Json {
   return {
     parse(text) {
+      const { mark } = marks()
       let isString = false
       let isMarked = false
       const changed = text.replace(/"|\\["\\]|-?\d[-+.\deE]*/g, (token) => {
@@ -39,6 +50,7 @@ export function createJson(
       )
     },
     stringify(value) {
+      const { mark, marked } = marks()
       const text: string | undefined = JSON.stringify(value, (_, part) => {
         const digits = toDigits(part)
         return digits === undefined ? part : mark + digits

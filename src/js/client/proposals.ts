@@ -19,7 +19,7 @@ export interface ProposeOptions extends CallOptions {
   readonly key?: string
   /**
    * When to answer. `committed`: a majority has the command. `applied`, the default: this node's hooks have applied it.
-   * `delivered` also waits for a listener, and always asks the first address.
+   * `delivered` also waits for a listener, and asks the first address unless the client has `sharedListener`.
    */
   readonly wait?: 'applied' | 'committed' | 'delivered'
   /** W3C trace context. It travels through the log to the application's hooks. */
@@ -108,9 +108,8 @@ export async function proposeBatch(
     : send(idempotencyKey(options.key, maxBatchKeyLength)))
 }
 
-/** After a delivery to the listener of another node, the caller would not find its write in its own database. */
 function nodeFor(caller: Caller, wait: ProposeOptions['wait']): Endpoint | undefined {
-  return wait === 'delivered' ? caller.nodes.first : undefined
+  return wait === 'delivered' ? caller.nodes.ofListener : undefined
 }
 
 /** Throws TypeError for an invalid version. `name` is the function that was called. */

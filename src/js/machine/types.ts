@@ -124,7 +124,7 @@ export interface Definition<State, All> {
   readonly upgrades?: Readonly<Record<number, (state: State, context: CommandContext) => void>> & ThisType<All>
 }
 
-export interface StartOptions extends Omit<ClientOptions, 'json' | 'onError'>, Pick<HooksOptions, 'maxBodyBytes'> {
+export interface StartOptions extends Omit<ClientOptions, 'json' | 'onError' | 'sharedListener'>, Pick<HooksOptions, 'maxBodyBytes'> {
   /**
    * The port on which the machine listens for its node. It must match the node's `APP_URL`. Default: the port of
    * `RAFT_APP_URL`, or 8080.
@@ -140,7 +140,7 @@ export interface StartOptions extends Omit<ClientOptions, 'json' | 'onError'>, P
   readonly onError?: (error: unknown) => void
 }
 
-export type ConnectOptions = Omit<ClientOptions, 'json'>
+export type ConnectOptions = Omit<ClientOptions, 'json' | 'sharedListener'>
 
 export interface WatchOptions {
   /** Ends the iteration without an error. */

@@ -19,17 +19,22 @@ import { within } from './waiting.ts'
 export interface ClientOptions {
   /**
    * The address of the node: `http://host:port`, `host:port` or `unix:/path`. Default: `RAFT_SIDECAR_URL`, or
-   * `http://127.0.0.1:4001`.
+   * `http://127.0.0.1:4001`. For a node behind a proxy with TLS, give `https://host:port`.
    *
    * For failover, give several nodes of one cluster, as an array or separated by commas. When a node fails, calls
    * continue through the next one.
    */
   readonly url?: string | readonly string[]
+  /**
+   * Set `true` if every node delivers to the same listener, such as one serverless function. `wait: 'delivered'` then
+   * waits through any of the addresses. By default it waits through the first, whose listener is on your machine.
+   */
+  readonly sharedListener?: boolean
   /** The token for a node that requires one. Default: the systemd credential `API_TOKEN`, if the service has it. */
   readonly token?: string
   /**
-   * A `fetch` function to use instead of the client's own connections, for example for `https:`. It cannot reach unix
-   * sockets.
+   * A `fetch` function to use instead of the client's own connections, for example with a client certificate. It cannot
+   * reach unix sockets.
    *
    * The `fetch` of Node.js waits at most 300 s for an answer to begin, and a large snapshot may take longer. In that
    * case, give the requests a `dispatcher` from the package undici, with `headersTimeout: 0`.
@@ -361,7 +366,7 @@ export class Caller {
       } catch (cause) {
         const { node, skipped = [] } = trip
         const next = this.nodes.after(node).find((other) => !skipped.includes(other))
-        if (next === undefined || !neverConnected.has(codeOf(cause))) throw cause
+        if (next === undefined || !hasSentNothing(codeOf(cause))) throw cause
         trip.unguard?.()
         this.nodes.leave(node)
         trip.skipped = [...skipped, node]
@@ -393,12 +398,14 @@ export class Caller {
     // The request is invalid, such as a header with a control character. The global fetch gives its other errors a
     // cause.
     if (code === 'UND_ERR_INVALID_ARG' || (cause instanceof TypeError && cause.cause === undefined)) throw cause
-    if (neverConnected.has(code)) {
+    // TLS fails for many reasons, such as an unknown authority, and only the runtime's message tells them apart.
+    const why = /^https:/i.test(trip.node.address) ? `: ${reasonOf(cause)}` : ''
+    if (hasSentNothing(code)) {
       const addresses = [...(trip.skipped ?? []), trip.node].map(({ address }) => address).join(' or ')
-      return failed('unreachable', `Cannot connect to the sidecar at ${addresses}`, 'not_applied')
+      return failed('unreachable', `Cannot connect to the sidecar at ${addresses}${why}`, 'not_applied')
     }
     if (trip.limited.hasTimedOut) return failed('no-answer', 'No answer arrived in time')
-    return failed('no-answer', `The connection to ${trip.node.address} ended before an answer arrived`)
+    return failed('no-answer', `The connection to ${trip.node.address} ended before an answer arrived${why}`)
   }
 }
 
@@ -422,6 +429,19 @@ const neverConnected: ReadonlySet<unknown> = new Set([
   'EAI_AGAIN',
   'UND_ERR_CONNECT_TIMEOUT',
 ])
+
+/** A request is sent only after the proxy's certificate has passed. */
+const refusedCertificate = /^(CERT_|UNABLE_TO_(VERIFY|GET_ISSUER)_|ERR_TLS_CERT_|(DEPTH_ZERO_)?SELF_SIGNED_CERT)/
+
+function hasSentNothing(code: unknown): boolean {
+  return neverConnected.has(code) || refusedCertificate.test(String(code))
+}
+
+/** The error of a host with several IP addresses has only a code. */
+function reasonOf(error: unknown): string {
+  const { cause, message } = (error ?? {}) as Partial<Error>
+  return cause === undefined ? message?.trim() || String(codeOf(error) ?? error) : reasonOf(cause)
+}
 
 function isAway(error: SidecarError): boolean {
   return error.code === 'unreachable' || isFromProxy(error)

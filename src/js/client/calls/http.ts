@@ -1,5 +1,5 @@
-// Sends the client's requests over TCP or a unix socket, in the form of `fetch`. Node's own `fetch` cannot reach unix
-// sockets.
+// Sends the client's requests over TCP, TLS or a unix socket, in the form of `fetch`. Node's own `fetch` cannot reach
+// unix sockets.
 
 import { Agent, type IncomingMessage, type RequestOptions, request } from 'node:http'
 import { urlToHttpOptions } from 'node:url'
@@ -11,11 +11,31 @@ import { ifUnanswered, maxRedials } from './unanswered-connection.ts'
 
 /** `closing` closes all connections. */
 export function sendOver(url: string, closing: AbortSignal): Send {
-  const { hostname, port, auth, socketPath } = targetOf(url)
+  const target = targetOf(url)
+  if (target.protocol !== 'https:') return sendWith({ Agent, request }, target, closing)
+  let secure: Promise<Send> | undefined
+  return async (...sent) => {
+    secure ??= loadHttps().then((https) => sendWith(https, target, closing))
+    return await (await secure)(...sent)
+  }
+}
+
+interface Transport {
+  readonly Agent: typeof Agent
+  readonly request: typeof request
+}
+
+/** Only a client that needs TLS loads it. Jest refuses `import()`, and Node.js 21 lacks `getBuiltinModule`. */
+async function loadHttps(): Promise<Transport> {
+  return process.getBuiltinModule?.('node:https') ?? (await import('node:https'))
+}
+
+function sendWith({ Agent, request }: Transport, target: RequestOptions, closing: AbortSignal): Send {
+  const { protocol, hostname, port, auth, socketPath } = target
   const agent = new Agent({ keepAlive: true, timeout: maxIdleMs, maxSockets: 64 })
   closing.addEventListener('abort', () => agent.destroy())
-  // A password is for a proxy.
-  const upgrade = auth ? null : new Upgrade({ hostname, port, socketPath }, closing)
+  // A password and TLS are for a proxy.
+  const upgrade = auth || protocol === 'https:' ? null : new Upgrade({ hostname, port, socketPath }, closing)
 
   function throughNode(given: Parameters<Send>, redials = 0): Promise<IncomingMessage> {
     const [path, { method, headers, body }, limited, use] = given
@@ -77,8 +97,8 @@ function textOf(response: IncomingMessage): Promise<string> {
 function targetOf(url: string): RequestOptions {
   if (url.startsWith('unix:')) return { socketPath: url.slice('unix:'.length) }
   const target = URL.canParse(url) ? new URL(url) : null
-  if (target?.protocol === 'http:' && target.pathname === '/' && !target.host.includes(','))
+  if (target !== null && /^https?:$/.test(target.protocol) && target.pathname === '/' && !target.host.includes(','))
     return urlToHttpOptions(target)
-  const wanted = 'give http://host:port or unix:/path for each node, in `url` or RAFT_SIDECAR_URL'
+  const wanted = 'give http://host:port, https://host:port or unix:/path for each node, in `url` or RAFT_SIDECAR_URL'
   throw new TypeError(`Cannot reach a sidecar at ${JSON.stringify(withoutPassword(url))}: ${wanted}`)
 }

@@ -16,6 +16,7 @@ import { pause } from './waiting.ts'
 
 interface NodeOptions {
   readonly url?: string | readonly string[]
+  readonly sharedListener?: boolean
   readonly token?: string
   readonly fetch?: Fetch
 }
@@ -32,6 +33,11 @@ export class Nodes {
   readonly all: readonly Endpoint[]
   readonly first: Endpoint
   readonly areSeveral: boolean
+  /**
+   * The only node that may wait for a delivery. After a delivery to the listener of another node, the caller would not
+   * find its write in its own database. Undefined if all nodes share one listener.
+   */
+  readonly ofListener: Endpoint | undefined
   readonly #closing: AbortSignal
   #current: Endpoint
   /** For each node that is being checked: the requests that may be ended, with their start. Oldest first. */
@@ -43,6 +49,7 @@ export class Nodes {
     this.all = addressesOf(options.url).map((url) => nodeAt(url, options, closing))
     this.first = this.all[0] as Endpoint
     this.areSeveral = this.all.length > 1
+    this.ofListener = options.sharedListener === true ? undefined : this.first
     this.#current = this.first
     this.#closing = closing
   }

@@ -87,7 +87,7 @@ const leastFirstPongMs = 2000
 
 export class Session {
   readonly #caller: Caller
-  readonly #label: string
+  readonly #label: string | undefined
   readonly #report: (error: unknown) => void
   readonly #listeners = new Set<SessionHandlers>()
   readonly #validity = new Validity(() => this.#expire())
@@ -108,7 +108,7 @@ export class Session {
     report: (error: unknown) => void,
   ) {
     this.#caller = caller
-    this.#label = label ?? `${hostname()} pid ${process.pid}`.slice(-200)
+    this.#label = label
     this.#report = report
     this.#mustPing = pings || caller.nodes.areSeveral
   }
@@ -234,7 +234,9 @@ export class Session {
   }
 
   async #read(stream: Stream): Promise<void> {
-    const query: Record<string, string> = this.#current ? { session: this.#current.id } : { label: this.#label }
+    // Deno needs a permission for the host name, which a client without a session should not ask for.
+    const label = this.#label ?? `${hostname()} pid ${process.pid}`.slice(-200)
+    const query: Record<string, string> = this.#current ? { session: this.#current.id } : { label }
     this.#mustPing ||= this.#caller.hasMetProxy
     if (this.#mustPing) query.pings = 'true'
     const headers = { accept: 'text/event-stream' }

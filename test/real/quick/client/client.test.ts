@@ -103,9 +103,9 @@ test('an unknown option is refused by name', async (t) => {
   assert.equal(sidecar.requests.length, 0)
 })
 
-test('an address that is neither HTTP nor a unix socket is refused', () => {
-  for (const url of ['localhost', '4001', 'https://localhost', 'http://localhost/raft'])
-    assert.throws(() => createClient({ url }), /give http:\/\/host:port or unix:\/path/)
+test('an address that is neither HTTP, HTTPS nor a unix socket is refused', () => {
+  for (const url of ['localhost', '4001', 'ftp://localhost', 'http://localhost/raft', 'https://localhost/raft'])
+    assert.throws(() => createClient({ url }), /give http:\/\/host:port, https:\/\/host:port or unix:\/path/)
 })
 
 test('a signal ends a call that waits for a connection', async (t) => {

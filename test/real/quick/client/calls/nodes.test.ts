@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { freePorts } from '../../../../../scripts/harness/ports.ts'
 import { addressesOf } from '../../../../../src/js/client/calls/addresses.ts'
-import { createClient } from '../../../../../src/js/client/client.ts'
+import { type Client, createClient } from '../../../../../src/js/client/client.ts'
 import { type Answers, type FakeSidecar, startFakeSidecar } from '../../../../tools/cli/fake-sidecar.ts'
 import { applied, connect, failure, noLeader, ok, problem } from '../../../../tools/client/client-kit.ts'
 
@@ -78,11 +78,37 @@ test('a write goes to the next node with the same key, and later calls stay ther
 
 test('barrier, isLeader and snapshot never get the answer of another node than the first', async (t) => {
   const alive = await node(t, serving)
-  const client = connect(t, { url: [...(await deadUrls(1)), alive.url], retryUnreachable: false })
-  assert.equal((await client.status()).id, 'serving')
-  for (const call of [client.barrier, client.isLeader, client.snapshot])
-    assert.equal((await failure(call())).code, 'unreachable')
+  for (const sharedListener of [false, true]) {
+    const client = connect(t, { url: [...(await deadUrls(1)), alive.url], retryUnreachable: false, sharedListener })
+    assert.equal((await client.status()).id, 'serving')
+    for (const call of [client.barrier, client.isLeader, client.snapshot])
+      assert.equal((await failure(call())).code, 'unreachable')
+  }
 })
+
+const deliveries: Readonly<Record<string, (client: Client) => Promise<unknown>>> = {
+  'a proposal': (client) => client.propose(1, { wait: 'delivered' }),
+  'a proposal with a key': (client) => client.propose(1, { wait: 'delivered', key: 'k' }),
+  'proposals that share a request': (client) =>
+    Promise.all([1, 2].map((command) => client.propose(command, { wait: 'delivered' }))),
+  'a batch': (client) => client.proposeBatch([1, 2], { wait: 'delivered' }),
+  'a barrier': (client) => client.barrier({ wait: 'delivered' }),
+}
+const delivering: Answers = () => ok({ ...applied, results: [applied, applied] })
+
+for (const [name, call] of Object.entries(deliveries))
+  test(`${name} can wait for delivery through another node than the first only with sharedListener`, async (t) => {
+    const alive = await node(t, delivering)
+    const options = { url: [...(await deadUrls(1)), alive.url], retryUnreachable: false }
+    assert.equal((await failure(call(connect(t, options)))).code, 'unreachable')
+    assert.equal(alive.requests.length, 0)
+    await call(connect(t, { ...options, sharedListener: true }))
+    assert.equal(alive.requests[0]?.query.wait, 'delivered')
+
+    const stuck = await node(t, () => problem(504, 'apply-pending', { outcome: 'committed' }))
+    await call(connect(t, { url: [stuck.url, alive.url], sharedListener: true }))
+    assert.equal(stuck.requests.length, 1)
+  })
 
 test('a write without a key is not sent to another node after its answer was lost', async (t) => {
   let count = 0
