@@ -124,7 +124,9 @@ export interface Definition<State, All> {
   readonly upgrades?: Readonly<Record<number, (state: State, context: CommandContext) => void>> & ThisType<All>
 }
 
-export interface StartOptions extends Omit<ClientOptions, 'json' | 'onError' | 'sharedListener'>, Pick<HooksOptions, 'maxBodyBytes'> {
+export interface StartOptions
+  extends Omit<ClientOptions, 'json' | 'onError' | 'sharedListener'>,
+    Pick<HooksOptions, 'maxBodyBytes'> {
   /**
    * The port on which the machine listens for its node. It must match the node's `APP_URL`. Default: the port of
    * `RAFT_APP_URL`, or 8080.

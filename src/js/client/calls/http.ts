@@ -12,12 +12,24 @@ import { ifUnanswered, maxRedials } from './unanswered-connection.ts'
 /** `closing` closes all connections. */
 export function sendOver(url: string, closing: AbortSignal): Send {
   const target = targetOf(url)
+  if (isCloudflareWorker() && target.socketPath === undefined) return sendWithFetch(new URL(url).origin, target)
   if (target.protocol !== 'https:') return sendWith({ Agent, request }, target, closing)
   let secure: Promise<Send> | undefined
   return async (...sent) => {
     secure ??= loadHttps().then((https) => sendWith(https, target, closing))
     return await (await secure)(...sent)
   }
+}
+
+function isCloudflareWorker(): boolean {
+  return (globalThis as { navigator?: { userAgent?: string } }).navigator?.userAgent === 'Cloudflare-Workers'
+}
+
+/** A Worker's node:http only wraps `fetch`, and loses its errors. A call to a dead node would wait for its timeout. */
+function sendWithFetch(origin: string, { auth }: RequestOptions): Send {
+  const password = auth ? { authorization: `Basic ${Buffer.from(auth).toString('base64')}` } : {}
+  return (path, init, { signal }) =>
+    fetch(origin + path, { ...init, headers: { ...password, ...init.headers }, signal, redirect: 'manual' })
 }
 
 interface Transport {
