@@ -1,4 +1,4 @@
-// All nodes deliver to one serverless function, which saves one position, as docs/webhooks/listeners.md says.
+// All nodes deliver to one serverless function, which saves one position, as docs/webhooks/serverless.md says.
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
