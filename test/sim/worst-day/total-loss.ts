@@ -129,8 +129,9 @@ export class TotalLoss {
   #judgeEnd(answer: Plan | FatalError): Way {
     const day = this.#day
     const { backups, logs, reachOf } = this.#contents
+    // The newest backup chooses only the history. A renamed backup can seem newer than one with more entries.
     const newest = backups.at(-1) as Backup
-    const target = { era: newest.era, index: reachOf(newest) }
+    const target = { era: newest.era, index: Math.max(...backups.filter(({ era }) => era === newest.era).map(reachOf)) }
     const endMs = timeOf(target.era, target.index)
     const beyond = logs.filter(({ era, last }) =>
       era === target.era ? last > target.index : timeOf(era, last) > endMs,

@@ -2,9 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { nameOfTime } from '../../../../src/server/recovery/backups/listing.ts'
 import { Archive, savedPath } from '../archive.ts'
 import { tryDirectory } from '../commands.ts'
 import { timeoutMs } from '../day.ts'
+import { disguised, disguises } from '../disguises.ts'
 import { Era } from '../era.ts'
 import { startAgain } from '../morning.ts'
 import { operateOnce } from '../operator.ts'
@@ -44,6 +46,26 @@ test('listeners continue from a dump that is older than the newest backup', () =
     }
     comeBack(stage, archive, archive.copy(day.first))
     assert.ok(day.story.includes('restore a directory --listener-at'))
+  }))
+
+test('a restore takes the backup with more entries, although a renamed one seems newer', () =>
+  play('no application', (stage) => {
+    const { day, traffic } = stage
+    const archive = archiveOf(stage)
+    const earlier = traffic.backUp(day.first)
+    traffic.order()
+    const later = traffic.backUp(day.first)
+    // The clock that names the files is a minute behind the leader's. A renamed backup is as old as its last entry.
+    const nameAt = (agoMs: number) => `${nameOfTime(new Date(day.unixMs - agoMs))}.snapshot`
+    const backups = new Map([
+      [nameAt(60_031), earlier],
+      [nameAt(60_000), later],
+    ])
+    for (const [name, backup] of backups) archive.saved.backups.set(name, backup)
+    const saved = new Map([...backups].map(([name, { bytes }]) => [name, bytes]))
+    const files = disguised(saved, [nameAt(60_031)], disguises.prefixed)
+    assert.deepEqual(archive.saved.contentsOf(files).backups, [later, earlier])
+    assert.equal(comeBack(stage, archive, files), later.index)
   }))
 
 /** Harms the last log file but one. */
