@@ -96,3 +96,16 @@ test('a restore onto new machines is refused while removed machines still run th
   site.add(3)
   await refuses(site, /n1, n2, n3 would keep the old cluster's data/, { verb: 'restore', backup: '0' })
 })
+
+test('a restore onto a new machine is refused while a removed machine may get the disk with the cluster back', async () => {
+  const site = await founded(1)
+  const restore = { verb: 'restore', backup: '0' } as const
+  site.draft.entry('n1').isRemoved = true
+  site.add()
+  site.machine('n1').reboot({ isMounted: false })
+  await refuses(site, /n1 has no disk at \/data, and could continue the old cluster/, restore)
+  site.machine('n1').reboot()
+  await refuses(site, /n1 would keep the old cluster's data/, restore)
+  site.machine('n1').switchOff()
+  assert.match((await succeeds(site, restore)).changes, /n2 begin/)
+})

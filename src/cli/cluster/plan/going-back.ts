@@ -179,7 +179,13 @@ function refuseAnswering(seen: Sightings, { wanted }: MachineSurvey, gone: reado
 
 /** A member that the command does not empty could continue the old cluster. */
 function refuseOutsiders({ wanted, removed }: MachineSurvey, gone: readonly string[]): void {
-  const holders = dataHolders([...wanted, ...removed.filter(({ isEnabled }) => isEnabled)])
+  const enabled = removed.filter(({ isEnabled }) => isEnabled)
+  const unseen = enabled.find(({ missingDisk }) => missingDisk !== null)
+  if (unseen)
+    refusePlan(
+      `${unseen.id} has no disk at ${unseen.missingDisk}, and could continue the old cluster once that disk is back. Mount the disk, or switch the machine off.`,
+    )
+  const holders = dataHolders([...wanted, ...enabled])
   const outside = holders
     .filter((holder) => holders.find(({ data }) => data.cluster === holder.data.cluster) === holder)
     .flatMap(({ data }) => data.members)
