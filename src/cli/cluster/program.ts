@@ -89,6 +89,7 @@ export function addClusterCommands(program: Command, environment: CliEnvironment
       'after',
       `
 A repeat only finishes the restore, and keeps the writes since then, even if --backup has gained the new cluster's copies. But newer backups of a cluster on other machines replace your data again, as for a staging cluster.
+A repeat may leave out --listener-at and --paused. Adding or changing one of them makes a new restore, unless you add --again. Then the cluster returns to the same entry as before, with the flags that you give now.
 Your computer chooses among the files of --backup, and sends only those that the restore needs. A dry run sends none.`,
     )
 

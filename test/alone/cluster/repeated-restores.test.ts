@@ -133,3 +133,70 @@ test('a restore of release 0.10 is recognised by its digest, and its repeat with
   site.world.copy()
   await refuses(site, /Cannot tell whether/, fromCopies)
 })
+
+/** The entry at which the running cluster began, and the flags that its restore got. */
+function founding({ world }: Site) {
+  const { choice = '', restored } =
+    world.machines.find(({ data, isGone }) => data?.origin && !isGone)?.data?.origin ?? {}
+  const [, , , listenerAt, paused] = JSON.parse(choice)
+  return { index: restored?.last.index, listenerAt, paused }
+}
+
+for (const plain of [fromCopies, { verb: 'restore' }, { verb: 'restore', backup: '0' }] as const) {
+  const name = JSON.stringify(plain)
+
+  test(`a repeat of ${name} that leaves out --listener-at or --paused keeps the writes`, async () => {
+    const site = await restored({ ...plain, listenerAt: 0, paused: true })
+    for (const flags of [{}, { listenerAt: 0 }, { paused: true }]) await onlyFinishes(site, { ...plain, ...flags })
+  })
+
+  test(`${name} with other flags and --again returns to the recorded entry, once`, async () => {
+    const site = await restored(plain)
+    const { index } = founding(site)
+    for (const flags of [{ listenerAt: 2 }, { listenerAt: 1 }, { paused: true }, {}]) {
+      const again = { ...plain, ...flags, again: site.world.cluster }
+      assert.deepEqual(await goesBack(site, again), [])
+      assert.deepEqual(founding(site), { index, listenerAt: null, paused: false, ...flags })
+      site.world.write()
+      site.world.copy()
+      for (const repeat of [again, { ...plain, again: again.again }, { ...plain, ...flags }, plain])
+        await onlyFinishes(site, repeat)
+      await refuses(site, /Cannot give up the cluster/, { ...again, listenerAt: 3 })
+    }
+  })
+
+  test(`${name} with another --listener-at and --again goes back once, wherever it is interrupted`, async () => {
+    for (const step of ['n2 hold', 'n3 set-aside', 'n1 begin', 'n1 release', 'n2 release']) {
+      const site = await restored({ ...plain, listenerAt: 2 })
+      const first = founding(site)
+      const again = { ...plain, listenerAt: 1, again: site.world.cluster }
+      assert.equal((await site.run(again, failingAt(step))).end, 'failed')
+      if (step.endsWith('release')) await onlyFinishes(site, again)
+      else await goesBack(site, again)
+      assert.deepEqual(founding(site), { ...first, listenerAt: 1 })
+    }
+  })
+
+  test(`${name} with an added or changed flag is a new restore without --again`, async () => {
+    const site = await restored(plain)
+    for (const flags of [{ listenerAt: 0 }, { listenerAt: 1 }, { paused: true }])
+      await goesBack(site, { ...plain, ...flags })
+  })
+}
+
+test('another --listener-at with --again returns to the recorded entry on new machines, despite a late copy', async () => {
+  const site = await founded()
+  const late = site.machine('n1').data ?? assert.fail()
+  for (const id of ['n1', 'n2', 'n3']) site.replace(id)
+  await goesBack(site, fromCopies)
+  const first = founding(site)
+  site.world.copies.push(late)
+  await goesBack(site, { ...fromCopies, listenerAt: 1, again: site.world.cluster })
+  assert.deepEqual(founding(site), { ...first, listenerAt: 1 })
+})
+
+test('a staging cluster is also refreshed by a command that leaves out --paused', async () => {
+  const site = await restored({ ...refresh, paused: true })
+  site.world.produce()
+  assert.deepEqual(await goesBack(site, refresh), site.world.production.at(-1)?.writes)
+})

@@ -4,6 +4,8 @@
 // The same command need not find the same files. The manual's `rsync … && cluster restore --backup copies` also fetches
 // the new cluster's own copies, and perhaps a late file of the old one. That is still a repeat. But a staging cluster
 // is refreshed with the same command every night, from the growing copies of a cluster that these machines never held.
+//
+// A repeat may leave out --listener-at and --paused. Without --again, adding or changing one makes a new restore.
 
 import { resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
@@ -27,12 +29,14 @@ export function sourceOfRestore(
   if (running === undefined) return typed
   const origin = originOf(running, machines)
   if (again !== undefined && running.cluster !== givenUp?.cluster) {
-    if (origin?.restored?.again === again && hasOptionsOf(origin, wish)) return null
+    // This --again has been used up, so it no longer allows other flags.
+    if (origin?.restored?.again === again && hasOptionsOf(origin, { ...wish, again: undefined })) return null
     refusePlan(
       `Cannot give up the cluster ${again}: the machines hold ${idOf(running)}. Nothing was changed. Check the id with \`raft-sidecar cluster status\`.`,
     )
   }
-  const source = origin?.choice === identifyChoice(wish, machines) ? null : compare(wish, running, machines, tryHere)
+  const isSame = origin !== null && origin.choice === identifyChoice(withFlagsOf(origin, wish), machines)
+  const source = isSame ? null : compare(wish, running, machines, tryHere)
   if (source !== null || again === undefined) return source
   // The files may reach further by now, so only the index names the same restore.
   return isFile || !origin?.restored ? typed : { ...typed, until: typed.until ?? String(origin.restored.last.index) }
@@ -70,8 +74,10 @@ function compare(
   const isRepeat = other
     ? isPast || dataCopies(machines).some((copy) => isFromCluster(other, copy))
     : hasOwnFiles || typed.until !== undefined
+  // Only a command with --again gets here with another --listener-at.
+  const isForOtherDump = wish.listenerAt !== undefined && wish.listenerAt !== flagsOf(origin).listenerAt
   // A refusal of the whole directory stands. Its rival history may be the old cluster, which was only cut off.
-  if (!isRepeat && !isUnfinished) return other && 'last' in whole ? source : typed
+  if (!isRepeat && !isUnfinished && !isForOtherDump) return other && 'last' in whole ? source : typed
   // Release 0.10 has recorded only a digest of the files.
   return origin.restored ? null : refuseWithoutRecord(wish, running)
 }
@@ -98,14 +104,30 @@ function originOf({ cluster }: NodeData, machines: readonly WantedMachine[]): Cl
   return dataCopies(machines).find((copy) => copy.cluster === cluster && copy.origin !== null)?.origin ?? null
 }
 
-/** Whether the recorded command differs at most in its files. */
-function hasOptionsOf({ choice }: ClusterOrigin, wish: RestoreWish): boolean {
-  const [, digest] = JSON.parse(choice)
-  return identifyChoice({ ...wish, digest: wish.digest && String(digest) }, []) === choice
+/** Whether the command would repeat the recorded one if it had the same files. */
+function hasOptionsOf(origin: ClusterOrigin, wish: RestoreWish): boolean {
+  const [, digest] = JSON.parse(origin.choice)
+  return identifyChoice({ ...withFlagsOf(origin, wish), digest: wish.digest && String(digest) }, []) === origin.choice
 }
 
-function isRestoredBy({ choice, restored }: ClusterOrigin, { listenerAt, paused }: RestoreWish, { last }: FoundData) {
-  return isDeepStrictEqual([restored?.last, ...JSON.parse(choice).slice(3)], [last, listenerAt ?? null, paused])
+function isRestoredBy(origin: ClusterOrigin, wish: RestoreWish, { last }: FoundData): boolean {
+  const { listenerAt, paused } = withFlagsOf(origin, wish)
+  return isDeepStrictEqual([origin.restored?.last, flagsOf(origin)], [last, { listenerAt, paused }])
+}
+
+function flagsOf({ choice }: ClusterOrigin): Pick<RestoreWish, 'listenerAt' | 'paused'> {
+  const [, , , listenerAt, paused] = JSON.parse(choice)
+  return { listenerAt: listenerAt ?? undefined, paused }
+}
+
+/**
+ * The command as it is compared with the record: with the recorded flags where it has left them out, or always if it
+ * has --again. A restore that goes back uses only the flags that were typed.
+ */
+function withFlagsOf(origin: ClusterOrigin, wish: RestoreWish): RestoreWish {
+  const recorded = flagsOf(origin)
+  if (wish.again !== undefined) return { ...wish, ...recorded }
+  return { ...wish, listenerAt: wish.listenerAt ?? recorded.listenerAt, paused: wish.paused || recorded.paused }
 }
 
 /** With `--again`, the operator has decided, and the restore goes on. */

@@ -8,6 +8,7 @@ import { type Command, type Disturbance, type Mistake, Site } from './site.ts'
 /** Rejects with the broken invariant in the first line, and then all that has happened. */
 export async function runHistory(seed: number, mistake: Mistake = {}): Promise<Site> {
   const random = new Random(seed, 'cluster')
+  const ofFlags = new Random(seed, 'flags')
   const site = new Site()
   site.mistake = mistake
   site.add(random.pick([1, 2, 3, 3, 3, 3, 5]))
@@ -18,7 +19,8 @@ export async function runHistory(seed: number, mistake: Mistake = {}): Promise<S
     if (random.chance(0.2)) site.disown()
     for (let round = 0; round < 5; round++) {
       for (let count = random.below(3); count > 0; count--) edit(site, random)
-      const command = drawCommand(site, random)
+      const drawn = drawCommand(site, random)
+      const command = drawn.verb === 'restore' ? { ...drawFlags(ofFlags), ...drawn } : drawn
       for (let tries = random.below(3); tries > 0; tries--) {
         await site.run(
           { ...command, ...(random.chance(0.1) && random.pick([{ dryRun: true }, { declines: true }])) },
@@ -33,7 +35,9 @@ export async function runHistory(seed: number, mistake: Mistake = {}): Promise<S
       for (let repeats = random.below(3); repeats > 0; repeats--) {
         copiesArrive(site, random)
         if (random.chance(0.3)) fault(site, random)
-        await finish(site, { ...command, ...(random.chance(0.3) && { again: site.world.cluster }) }, random)
+        const { listenerAt: _, paused: _paused, ...plain } = command
+        const repeat = ofFlags.pick([command, command, plain, { ...plain, ...drawFlags(ofFlags) }])
+        await finish(site, { ...repeat, ...(random.chance(0.3) && { again: site.world.cluster }) }, random)
       }
     }
     return site
@@ -88,6 +92,10 @@ function drawCommand(site: Site, random: Random): Command {
     { verb: 'recover', without: random.pick([[], [1]]) },
     { verb: 'recover', from: random.pick([id, ...site.machine(id).old.map((old) => `${id}/${old.name}`)]) },
   ])
+}
+
+function drawFlags(random: Random): Command {
+  return { ...(random.chance(0.4) && { listenerAt: random.below(3) }), ...(random.chance(0.2) && { paused: true }) }
 }
 
 /** A late copy of an earlier cluster may come with that of the present one. */

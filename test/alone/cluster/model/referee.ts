@@ -13,15 +13,18 @@ export class Referee {
   /** The nodes that the command has found stopped or has restarted, and has not waited for. */
   readonly #unready = new Set<Machine>()
 
-  /** The restore that the operator has typed, without the flags that do not change its data. */
-  readonly #restore: string | null
+  /** The restore that the operator has typed. */
+  readonly #restore: Command | null
   readonly #mayGoBack: boolean
 
-  constructor(world: World, { verb, backup, until, listenerAt, paused = false, again }: Command) {
+  constructor(world: World, command: Command) {
+    const { verb, backup, again } = command
     this.#world = world
-    this.#restore = verb === 'restore' ? JSON.stringify([backup, until, listenerAt, paused]) : null
-    const exists = world.machines.some((each) => !each.isGone && each.isEnabled && each.data?.cluster === world.cluster)
-    const isRepeat = exists && this.#restore !== null && this.#restore === world.foundedBy
+    this.#restore = verb === 'restore' ? command : null
+    // No command looks for a removed machine that does not answer.
+    const known = world.machines.filter((each) => !each.isGone && (each.isOn || !world.barred.includes(each)))
+    const exists = known.some((each) => each.isEnabled && each.data?.cluster === world.cluster)
+    const isRepeat = exists && verb === 'restore' && world.foundedBy !== null && repeats(command, world.foundedBy)
     const isRefresh = backup === 'production' && world.isBehindProduction
     this.#mayGoBack = !isRepeat || isRefresh || again === world.cluster
   }
@@ -86,4 +89,10 @@ export class Referee {
       'a write is lost unannounced',
     )
   }
+}
+
+/** A repeat may leave out --listener-at and --paused. */
+function repeats({ backup, until, listenerAt, paused }: Command, first: Command): boolean {
+  const addsFlag = (listenerAt !== undefined && listenerAt !== first.listenerAt) || (paused && !first.paused)
+  return backup === first.backup && until === first.until && !addsFlag
 }

@@ -184,10 +184,24 @@ export class Site {
   #carryOut(step: PlanStep, referee: Referee, { skips, kills }: Disturbance): void {
     const machine = this.machine(step.on)
     if (!machine.isOn || skips?.(step)) throw new StepFailure('The connection was lost.')
+    this.#giveUpSilentMajority()
     const check = referee.watch(machine, step.action)
     for (const _ of carryOut(this.world, machine, step.action))
       if (kills?.(machine)) throw new StepFailure('The step was killed.')
     check()
+  }
+
+  /**
+   * An operator that goes on without any data has declared the silent, removed machines gone. No command can see them.
+   * A minority of their cluster may still return, because it must do no harm.
+   */
+  #giveUpSilentMajority(): void {
+    if (this.draft.wanted.some(({ id }) => this.machine(id).data)) return
+    const silent = this.world.barred.filter(({ isOn, isGone }) => !isOn && !isGone)
+    for (const machine of silent) {
+      const { data } = machine
+      if (data && silent.filter((each) => each.isIn(data)).length > data.members.length / 2) machine.isGone = true
+    }
   }
 
   #planner(command: Command): Convergence['plan'] {

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { beginningAfter } from '../../../../src/server/raft/beginning.ts'
 import { type Log, Machine } from './machine.ts'
+import type { Command } from './site.ts'
 
 export class World {
   readonly machines: Machine[] = []
@@ -15,7 +16,7 @@ export class World {
   /** The backups of a cluster on other machines. */
   readonly production: Log[] = []
   /** The restore that has founded the newest cluster, as the operator has typed it. */
-  foundedBy: string | null = null
+  foundedBy: Command | null = null
   /** The removed machines. A real one joins again after losing its disk, at a moment that no plan can foresee. */
   barred: readonly Machine[] = []
   #cluster = ''
