@@ -118,10 +118,10 @@ export class Clients {
       await this.#pause(20)
     }
     while (!(await this.#read(member, 1000 * this.#world.pace))) await this.#pause(20)
-    // Only a command shows a gap, or a database that went back. So each attempt has a new one.
+    // Without probes, only a command shows a gap, or a database that went back. So each attempt has a new one.
     while (member.listener !== null && this.#invariants.model.version >= since.listeners) {
       const { node } = member
-      if (node !== null)
+      if (node !== null && !member.listener.allowsProbes)
         await this.#attempt(node, member, this.#writes.set('application', 'k0'), false, 1000 * this.#world.pace)
       if (await this.#readListener(member, 1000 * this.#world.pace)) return
       await this.#pause(100)
@@ -390,6 +390,7 @@ export class Clients {
     member.tellCommitIndex()
     this.#invariants.barrier(member.id, barrier.index, committedBefore)
     listener.inbox.checkBarrier(barrier)
+    listener.checkConfirmed()
     if (!listener.savesPosition) return true
     await this.#pause(this.#random.exponential(2))
     const isCurrent = listener.position >= barrier.position

@@ -20,6 +20,7 @@ export function calmProfile(members: number): Profile {
     priorities: [],
     app: null,
     listener: null,
+    probing: 'no probes',
     calmReplaceAfterMs: 60_000,
     network: {
       latencyMs: 0.2,

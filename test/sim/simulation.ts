@@ -1,6 +1,7 @@
 // One history. A cluster of production nodes runs under the faults of its seed. Then the faults end, and a quorum must
 // elect a leader, commit and apply. The invariants are checked after every event.
 
+import { since } from '../../src/common/cluster-version.ts'
 import { type ClientCounts, Clients } from './clients.ts'
 import { Coordination } from './coordination/coordination.ts'
 import { Stage } from './coordination/stage.ts'
@@ -16,6 +17,7 @@ import type { Invariants } from './invariants/invariants.ts'
 import type { SnapshotCounts } from './invariants/snapshots.ts'
 import { followAdvice } from './listeners/advice.ts'
 import { ListenerOperator } from './listeners/operator.ts'
+import { checkQuietListeners } from './listeners/quiet.ts'
 import type { Member } from './member.ts'
 import type { SituationCounts } from './model/findings.ts'
 import { Nemesis } from './nemesis.ts'
@@ -162,6 +164,8 @@ class Simulation {
     this.#awaitCompaction(core, isWell)
     this.#checkStates(core)
     if (this.#profile.app !== null) this.#restartApplications(core, isWell)
+    if (core[0]?.listener?.allowsProbes && this.#invariants.model.version >= since.listeners)
+      checkQuietListeners(this.#site, core)
     if (this.#customers === null) return
     // An erasure needs every member, and not only a quorum.
     this.#nemesis.healAll()

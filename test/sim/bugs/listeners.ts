@@ -52,6 +52,34 @@ export const listenerBugs: readonly PlantedBug[] = [
     'return !lacksRoom(',
     'return false && !lacksRoom(',
   ),
+  bug(
+    'probe races with a batch',
+    listener,
+    'return this.#probe(source, this.#probes)',
+    `this.probing ??= this.#probe(source, this.#probes).then(() => { this.probing = null; this.#sleeper.wake() })
+    if (probeInMs === 0) return this.#sleeper.sleep()`,
+  ),
+  bug(
+    'probe sent before the commands',
+    listener,
+    'else if (index >= this.#commitIndex) await',
+    `else if (reason === null && this.#probes?.dueInMs(false) === 0) await this.#probe(source, this.#probes)
+      else if (index >= this.#commitIndex) await`,
+  ),
+  bug('probe sent without the setting', listener, 'options.probes ? new Probes', 'true ? new Probes'),
+  bug('probe sent to an idle listener', listener, 'isRegular: options.gate !== null', 'isRegular: true'),
+  bug('probe not repeated with a health check', listener, 'isRegular: options.gate !== null', 'isRegular: false'),
+  bug('probe not sent after a barrier', 'server/node/reads/reads.ts', 'listener.probeSoon()', ''),
+  bug('probe confirms any position', listener, "answer.type === 'acknowledged' || (await", 'true || (await'),
+  inScene(
+    'a dump that is loaded while the answer to a probe',
+    bug(
+      'probe counts from its answer',
+      listener,
+      "probes.confirmed(sentMs, 'probe')",
+      "probes.confirmed(this.#options.clock.monotonicMs(), 'probe')",
+    ),
+  ),
   inScene(
     'a command in a gap counts as delivered only',
     bug('open gap counts as delivered', listener, 'return missed === 1 || ', 'return '),

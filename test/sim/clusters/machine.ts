@@ -5,7 +5,6 @@ import { isDeepStrictEqual } from 'node:util'
 import { newestVersion } from '../../../src/common/cluster-version.ts'
 import { exitCodes, FatalError, messageOf } from '../../../src/server/base/errors.ts'
 import { ApplicationDelivery } from '../../../src/server/delivery/delivery.ts'
-import { ListenerDelivery, type ListenerHook } from '../../../src/server/delivery/listener/listener.ts'
 import { CursorSaver } from '../../../src/server/delivery/shared/cursor.ts'
 import { answerAsMember } from '../../../src/server/founding/member.ts'
 import { createNode, type RaftNode } from '../../../src/server/node/node.ts'
@@ -23,6 +22,7 @@ import { type DurableStorage, openStorage } from '../../../src/server/storage/st
 import { watchAlarms } from '../disks/alarms.ts'
 import type { WatchedProcess } from '../disks/promises.ts'
 import { digestOf } from '../invariants/reference-store.ts'
+import { type Probing, type SimHook, WatchedDelivery } from '../listeners/probes.ts'
 import { epochMs, MachineClock } from '../world/clock.ts'
 import { type DiskImage, SimDisk } from '../world/disk.ts'
 import type { Random } from '../world/random.ts'
@@ -68,6 +68,12 @@ interface Life {
   node: RaftNode | null
 }
 
+interface ListenerOfMachine {
+  readonly probing: Probing
+  readonly isDown: boolean
+  hookFor(owner: Owner): SimHook
+}
+
 export class Machine {
   readonly name: string
   readonly nodeId: string
@@ -75,7 +81,7 @@ export class Machine {
   readonly database: Database | null
   /** What the node delivers to. At most one of them is set. */
   hooks: Pick<Database, 'hooksFor'> | null
-  listener: { hookFor(owner: Owner): ListenerHook } | null = null
+  listener: ListenerOfMachine | null = null
   address: string
   /** The machines that its operator names in MEMBERS. */
   means: readonly Machine[] = []
@@ -319,7 +325,7 @@ export class Machine {
     }
     firstStart?.announce(storage.identity)
     if (this.hooks !== null) life.delivery = await this.#deliveryTo(this.hooks, life, storage)
-    const listener = this.listener && (await this.#deliveryToListener(this.listener.hookFor(owner), life))
+    const listener = this.listener && (await this.#deliveryToListener(this.listener, life))
     const { identity } = storage
     const links = new Links({
       ...{
@@ -409,11 +415,15 @@ export class Machine {
     return randomId(() => this.#random.next())
   }
 
-  async #deliveryToListener(hook: ListenerHook, life: Life): Promise<ListenerDelivery> {
-    return new ListenerDelivery({
-      hook,
+  async #deliveryToListener(listener: ListenerOfMachine, life: Life): Promise<WatchedDelivery> {
+    return new WatchedDelivery({
+      world: this.#around.world,
+      name: this.name,
+      probing: listener.probing,
+      isDown: () => listener.isDown,
+      healthEveryMs: 1000,
+      hook: listener.hookFor(life.owner),
       place: await openListenerFile(this.disk.of(life.owner), this.directory),
-      gate: null,
       clock: life.clock,
       random: () => this.#random.next(),
       maxBatchCommands,

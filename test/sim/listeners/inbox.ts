@@ -7,6 +7,7 @@ import type { DeliveredBarrier } from '../../../src/server/node/contract.ts'
 import { type Entry, isCommand } from '../../../src/server/raft/entry.ts'
 import type { Member, Surroundings } from '../member.ts'
 import { rejectedMark } from '../world/application.ts'
+import { type Call, isProbe } from './probes.ts'
 
 /** Broken listeners reject these commands, and operators skip no others. */
 export function isMarked({ payload }: Entry): boolean {
@@ -54,15 +55,15 @@ export class Inbox {
     return this.commandsBetween(after, through)
   }
 
-  check(request: ListenerRequest): void {
+  check(request: Call): void {
     this.#member.listener?.excuseForeignPosition()
-    this.#checkOrder(request)
-    const first = request.commands[0]?.index ?? 0
-    const lacking = this.#lacking(first - 1)
+    if (!isProbe(request)) this.#checkOrder(request)
+    const lacking = this.#lacking(request.through)
     const last = lacking.at(-1)
     if (last === undefined) return
     this.hasMissed = true
-    const gap = `gets ${first}, and lacks ${lacking[0]?.index} through ${last.index}`
+    if (isProbe(request)) this.#around.world.reached('probe told of a gap')
+    const gap = `gets ${request.commands[0]?.index ?? 'a probe'}, and lacks ${lacking[0]?.index} through ${last.index}`
     if (!request.isMissed) this.#violated('a listener is told of each gap', gap)
     if (!this.#around.gaps.mayMiss(this.#member.id, last.index)) this.#violated('the log is kept for listeners', gap)
     else this.#around.world.excuse('listener gap')
@@ -86,7 +87,6 @@ export class Inbox {
   #checkOrder({ after, isMissed, commands }: ListenerRequest): void {
     const { invariants } = this.#around
     const invariant = 'a listener gets its commands in order'
-    if (commands.length === 0) this.#violated(invariant, 'gets an empty batch')
     const named = this.entryAt(after)
     if (after > 0 && !(named && isCommand(named))) this.#violated(invariant, `is told that ${after} is a command`)
     let previous = after

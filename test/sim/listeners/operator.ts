@@ -27,6 +27,7 @@ export class ListenerOperator {
 
   async run(): Promise<void> {
     const site = this.#site
+    if (site.profile.probing === 'probes and a health check') void this.#restartListeners()
     const everyMs = this.#random.pick([30, 100, 500])
     for (await this.#requests.pause(everyMs); !site.isHealed; await this.#requests.pause(everyMs))
       this.#act(this.#random.pick(this.#hosts))
@@ -41,6 +42,21 @@ export class ListenerOperator {
         )
         if (held !== undefined) await this.#skip(host, held.index, 'plain')
       }
+    }
+  }
+
+  /** Each restart that the health check notices causes a probe. A busy cluster would otherwise send hardly any. */
+  async #restartListeners(): Promise<void> {
+    const site = this.#site
+    const random = site.world.random('restarts of listeners')
+    const requests = new Requests(site, random)
+    for (await requests.pause(100); !site.isHealed; await requests.pause(100)) {
+      const { listener } = random.pick(this.#hosts)
+      listener.isDown = true
+      const { length } = listener.database.commands
+      if (listener.savesPosition && random.chance(0.2)) listener.goBack(Math.max(length - 1 - random.below(3), 0))
+      await requests.pause(50)
+      listener.isDown = false
     }
   }
 

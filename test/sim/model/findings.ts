@@ -191,6 +191,9 @@ const listenerSituations = [
   'skip: listener waiting',
   'skip: listener unknown',
   'strict skip',
+  'probe told of a gap',
+  'idle listener left alone',
+  'dump refilled in a quiet cluster',
 ] as const
 
 const erasureSituations = [

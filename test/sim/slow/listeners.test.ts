@@ -366,3 +366,32 @@ for (const kind of ['plain', 'stamped'] as const)
       if (kind === 'plain') deliver(scene, witness)
       else assertRefused(scene, witness)
     }))
+
+test('with a health check, a dump in a quiet cluster is refilled within three seconds', () =>
+  play(
+    (scene, leader, follower) => {
+      const { index } = propose(scene, leader)
+      untilDelivered(scene, index)
+      follower.listener.goBack(1)
+      scene.until('the database is refilled', () => follower.listener.position === index, 3000)
+    },
+    { listener: 'stamped', probing: 'probes and a health check' },
+  ))
+
+test('a dump that is loaded while the answer to a probe is on its way does not count as confirmed', () =>
+  play(
+    (scene, _, { listener, node }) => {
+      scene.run(2000)
+      const { probes, position } = listener
+      listener.delayMs = 500
+      scene.result(node?.deliveredBarrier(5000, 'read-index'))
+      scene.until('a probe has arrived', () => listener.probes > probes)
+      listener.goBack(0)
+      scene.run(5000)
+      assert.ok(listener.position < position)
+      listener.checkConfirmed()
+      scene.result(node?.deliveredBarrier(5000, 'read-index'))
+      scene.until('the database is refilled', () => listener.position === position)
+    },
+    { listener: 'stamped', probing: 'probes' },
+  ))

@@ -2,6 +2,7 @@
 // then heals. The faults of the other histories end too soon for the status to show them.
 
 import { newestVersion } from '../../../src/common/cluster-version.ts'
+import { drawProbing, type Probing } from '../listeners/probes.ts'
 import { type AppProfile, drawPriorities, type Profile } from '../profile.ts'
 import { calmProfile } from '../scene.ts'
 import { Site } from '../site.ts'
@@ -20,6 +21,8 @@ export interface Plot {
   readonly receiver: AppProfile['memory'] | 'listener'
   /** Whether the users call with `wait=delivered`. It counts only with listeners. */
   readonly callersWait?: boolean
+  /** It counts only with listeners. */
+  readonly probing?: Probing
   readonly faults: readonly (readonly [fault: LastingFault, where: 'leader' | 'other' | 'all'])[]
   readonly calmMs: number
   /** Only these histories last long enough for a voter with a higher priority to get the leadership. */
@@ -43,14 +46,16 @@ export function drawPlot(seed: number): Plot {
     learners: members > 3 ? random.below(2) : 0,
     receiver: random.pick(['durable', 'none', 'none', 'listener'] as const),
     callersWait: random.chance(0.5),
+    probing: drawProbing(seed),
     faults,
     calmMs: 3000,
     priorities: drawPriorities(seed, 0.3),
   }
 }
 
-export function describePlot({ members, learners, receiver, callersWait, faults, priorities = [] }: Plot): string {
-  const listeners = callersWait ? 'listeners for which callers wait' : 'listeners'
+export function describePlot(plot: Plot): string {
+  const { members, learners, receiver, callersWait, probing = 'no probes', faults, priorities = [] } = plot
+  const listeners = `listeners (${probing})${callersWait ? ' for which callers wait' : ''}`
   const receivers = receiver === 'listener' ? listeners : `an application (${receiver})`
   const named = faults.map(([fault, where]) => `${fault} (${where})`).join(', ')
   const ranks = priorities.length > 0 ? `, priorities ${priorities.join(' ')}` : ''
@@ -72,10 +77,10 @@ export function runPlot(plot: Plot, listener: ((line: string) => void) | null = 
   }
 }
 
-function profileOf({ members, learners, receiver, priorities = [] }: Plot): Profile {
+function profileOf({ members, learners, receiver, probing = 'no probes', priorities = [] }: Plot): Profile {
   const calm = calmProfile(members)
   const profile = { ...calm, learners, priorities, reserveBytes: 40_000, checksStatus: true }
-  if (receiver === 'listener') return { ...profile, listener: 'plain' }
+  if (receiver === 'listener') return { ...profile, listener: 'plain', probing }
   const machine = { deterministic: true, digest: true, firstRelease: 1, isUpgraded: false }
   const hooks = { hidesPosition: false, offersSnapshots: true }
   return { ...profile, app: { ...hooks, memory: receiver, rejectedShare: 0, rejecting: 'all', machine } }

@@ -58,5 +58,6 @@ export function hasPart({ receiver, workloads, faults }: Plan, part: Part): bool
 
 export function describePlan({ profile, receiver, workloads, faults }: Plan): string {
   const kinds = [...profile.faults, ...faults].join(', ') || 'none'
-  return `the whole stack on ${profile.members} nodes, receiver: ${receiver}, with ${workloads.join(', ')}; faults: ${kinds}`
+  const probing = receiver === 'listener' ? ` (${profile.probing})` : ''
+  return `the whole stack on ${profile.members} nodes, receiver: ${receiver}${probing}, with ${workloads.join(', ')}; faults: ${kinds}`
 }

@@ -130,11 +130,16 @@ export class Sidecars implements Stack {
       logger: this.#loggerOf(member),
       onFatal,
     }
-    if (receiver === 'listener')
-      return {
-        application: null,
-        listener: connectListener({ ...common, place: await openListenerFile(disk, directory) }),
-      }
+    if (receiver === 'listener') {
+      const { probing } = this.#plan.profile
+      const listener = connectListener({
+        ...common,
+        healthPath: probing === 'probes and a health check' ? '/health' : null,
+        probes: probing !== 'no probes',
+        place: await openListenerFile(disk, directory),
+      })
+      return { application: null, listener }
+    }
     const cursor = await Cursor.open(disk, directory)
     const application = connectApplication({
       ...common,

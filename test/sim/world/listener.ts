@@ -2,10 +2,11 @@
 // listeners/inbox.ts checks the requests that it gets.
 
 import type { ListenerOutcome } from '../../../src/server/delivery/http/answers.ts'
-import type { ListenerHook, ListenerRequest } from '../../../src/server/delivery/listener/listener.ts'
+import type { ListenerRequest } from '../../../src/server/delivery/listener/listener.ts'
 import type { Entry } from '../../../src/server/raft/entry.ts'
 import { Database } from '../listeners/database.ts'
 import { Inbox, isMarked } from '../listeners/inbox.ts'
+import { isProbe, type SimHook } from '../listeners/probes.ts'
 import type { Member, Surroundings } from '../member.ts'
 import type { Random } from './random.ts'
 import type { Owner } from './world.ts'
@@ -20,8 +21,10 @@ export class SimListener {
   hasGoneBack = false
   /** The commands that it has taken from the running node, since its database was last replaced. */
   taken = new Set<number>()
-  /** The requests that the running node has had an answer to. */
+  /** The batches that the running node has had an answer to. */
   answers: (ListenerRequest & { readonly outcome: ListenerOutcome })[] = []
+  /** Number of probes that have arrived. */
+  probes = 0
   isDown = false
   /** It fails at marked commands. */
   isBroken = false
@@ -32,6 +35,8 @@ export class SimListener {
   readonly #member: Member
   /** How often it has named a position beyond the leader's log, while no fault could hide that from its node. */
   #timesAhead = 0
+  /** When its database was last replaced, by the clock of the node's process of that time. */
+  #loaded: { readonly owner: Owner | null; readonly atMs: number } | null = null
 
   constructor(around: Surroundings, member: Member) {
     this.#around = around
@@ -51,6 +56,10 @@ export class SimListener {
 
   get savesPosition(): boolean {
     return this.#around.profile.listener !== 'plain'
+  }
+
+  get allowsProbes(): boolean {
+    return this.#around.profile.probing !== 'no probes'
   }
 
   /** Its database is durable. */
@@ -74,6 +83,7 @@ export class SimListener {
     this.inbox.hear(commands)
     this.taken.clear()
     this.#timesAhead = 0
+    this.#loaded = { owner: this.#member.owner, atMs: this.#member.monotonicMs }
     this.#around.world.tell(this.#member.id, `app   gets a database at ${position}`)
   }
 
@@ -89,7 +99,20 @@ export class SimListener {
     this.rebuild(this.position)
   }
 
-  hookFor(owner: Owner): ListenerHook {
+  /** If the status says that the position was confirmed after the last dump, the database must have that position. */
+  checkConfirmed(): void {
+    const { id, node, owner, monotonicMs } = this.#member
+    if (!this.allowsProbes || !this.savesPosition || this.#loaded === null) return
+    const { positionAgeMs = null, position = 0, ownPosition = position } = node?.status().listener ?? {}
+    if (positionAgeMs === null || ownPosition === null || ownPosition <= this.position) return
+    const loadedMs = this.#loaded.owner === owner ? this.#loaded.atMs : 0
+    // The millisecond allows for rounding.
+    if (monotonicMs - positionAgeMs <= loadedMs + 1) return
+    const claim = `${id} has confirmed ${ownPosition} ${positionAgeMs} ms ago, but the database is at ${this.position}`
+    this.#around.world.violated('a confirmed position is not stale', claim)
+  }
+
+  hookFor(owner: Owner): SimHook {
     const { world } = this.#around
     const latencyMs = () => this.delayMs * (0.5 + this.#random.exponential(0.5))
     this.taken = new Set()
@@ -97,34 +120,40 @@ export class SimListener {
     return {
       post: (request) =>
         new Promise((resolve) => {
-          const { after, isMissed } = request
+          const { after, isMissed, through } = request
           this.#member.tellCommitIndex()
           this.inbox.check(request)
           // The node may have another history by the time that the request arrives.
           const commands = request.commands.map((command) => this.inbox.entryAt(command.index) ?? command)
-          const earlier = isMissed ? this.inbox.commandsBetween(0, (commands[0]?.index ?? 0) - 1) : []
+          const earlier = isMissed ? this.inbox.commandsBetween(0, through) : []
           world.after(world.nature, latencyMs(), () => {
+            if (isProbe(request)) this.probes++
             const outcome = this.#take({ after, isMissed, commands }, earlier)
             if (owner.isAlive && (outcome.type === 'acknowledged' || outcome === lost))
               for (const { index } of commands) this.taken.add(index)
             if (world.trace.isTold) {
-              const what = `${commands.map(({ index }) => index)} after ${after}${isMissed ? ', missed' : ''}`
-              world.tell(this.#member.id, `app   gets ${what}: ${outcome.type}, at ${this.position}`)
+              const what = isProbe(request) ? 'a probe' : `${commands.map(({ index }) => index)} after ${after}`
+              world.tell(
+                this.#member.id,
+                `app   gets ${what}${isMissed ? ', missed' : ''}: ${outcome.type}, at ${this.position}`,
+              )
             }
-            world.after(owner, latencyMs(), () => {
-              this.answers.push({ ...request, outcome })
+            // Slow answers let commands, barriers and dumps come while a probe is in progress.
+            const extraMs = isProbe(request) && this.#random.chance(0.5) ? this.#random.exponential(20) : 0
+            world.after(owner, latencyMs() + extraMs / world.pace, () => {
+              if (!isProbe(request)) this.answers.push({ ...request, outcome })
               resolve(outcome)
             })
           })
         }),
-      close: async () => {},
     }
   }
 
   /** `earlier` are the commands before a request that says `missed`. */
   #take({ after, isMissed, commands }: ListenerRequest, earlier: readonly Entry[]): ListenerOutcome {
     if (this.isDown || this.#random.chance(this.failureChance)) return unavailable
-    const acceptsGap = isMissed && after > this.position && this.#around.profile.listener !== 'stamped'
+    const isAfterGap = isMissed && commands.length > 0 && after > this.position
+    const acceptsGap = isAfterGap && this.#around.profile.listener !== 'stamped'
     if (this.savesPosition && after !== this.position && !acceptsGap) return this.#namePosition()
     if (this.isBroken && commands.some(isMarked)) return { ...unavailable, reason: 'it is broken' }
     if ((earlier.at(-1)?.index ?? 0) > this.position) {

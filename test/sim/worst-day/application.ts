@@ -3,10 +3,10 @@
 
 import type { ApplicationHooks, ApplyAnswer } from '../../../src/server/delivery/hooks.ts'
 import type { ListenerOutcome } from '../../../src/server/delivery/http/answers.ts'
-import type { ListenerHook, ListenerRequest } from '../../../src/server/delivery/listener/listener.ts'
 import { undescribed } from '../../../src/server/delivery/release/machine.ts'
 import type { Entry } from '../../../src/server/raft/entry.ts'
 import { maxBatchCommands } from '../clusters/machine.ts'
+import type { Call, Probing, SimHook } from '../listeners/probes.ts'
 import type { Random } from '../world/random.ts'
 import type { Owner, World } from '../world/world.ts'
 import { type Era, poison, type Row, rowOf, textOf } from './era.ts'
@@ -17,6 +17,7 @@ const failure = (reason: string) => ({ type: 'failed', kind: 'unavailable', reas
 interface Surroundings {
   readonly world: World
   readonly receiver: Receiver
+  readonly probing: Probing
   readonly era: Era
 }
 
@@ -48,6 +49,10 @@ export class Application {
     return this.rows.at(-1)?.index ?? 0
   }
 
+  get probing(): Probing {
+    return this.#around.probing
+  }
+
   /** An operator replaces its database. */
   load(rows: readonly Row[]): void {
     this.rows = rows
@@ -77,8 +82,8 @@ export class Application {
     }
   }
 
-  hookFor(owner: Owner): ListenerHook {
-    return { post: (request) => this.#answer(owner, () => this.#listen(request)), close: async () => {} }
+  hookFor(owner: Owner): SimHook {
+    return { post: (call) => this.#answer(owner, () => this.#listen(call)) }
   }
 
   /** The node may die after the request has taken effect. */
@@ -110,7 +115,7 @@ export class Application {
     return this.#take(rows) ?? { type: 'applied', results: rows.map((row) => JSON.stringify(textOf(row))) }
   }
 
-  #listen({ after, isMissed, commands }: ListenerRequest): ListenerOutcome {
+  #listen({ after, isMissed, commands, through }: Call): ListenerOutcome {
     const { receiver, era, world } = this.#around
     const { position } = this
     const last = this.rows.at(-1)
@@ -119,7 +124,7 @@ export class Application {
       return { type: 'elsewhere', position, ...(receiver.hasTimestamp && last && { timestampMs: last.timestampMs }) }
     if (!receiver.hasPosition && isMissed && !this.isDown) {
       // It rebuilds its rows from another source, as the manual demands.
-      this.load(era.rows.filter(({ index }) => index < (commands[0]?.index ?? 0)))
+      this.load(era.rows.filter(({ index }) => index <= through))
       if (this.position > position && position >= this.mayMissBefore)
         world.violated('a listener continues from any kept command', `${this.#name} is told of a gap after ${position}`)
     }

@@ -77,6 +77,8 @@ export class Archive {
     const { random, era } = day
     const [owner, node] = [host.owner as Owner, host.node as RaftNode]
     const before = this.saved.contentsOf(this.copy(host))
+    // A power cut can bring back a file that an earlier run has deleted.
+    const durable = new Set(host.disk.durableFiles.keys())
     const [{ lastIndex }, { erasureIndex }] = [era, node.store]
     if (isCut) host.disk.beforeNextChanges(1 + random.below(6), () => owner.isAlive && host.losePower())
     let names = ''
@@ -94,7 +96,8 @@ export class Archive {
     const after = this.saved.contentsOf(this.copy(host))
     const added = after.logs.filter(({ name }) => !before.logs.some((old) => old.name === name))
     for (const { name, first } of added) {
-      if (first < erasureIndex) day.fail('no node serves the log before an erasure', name)
+      if (first < erasureIndex && !durable.has(`${savedPath}/${name}`))
+        day.fail('no node serves the log before an erasure', name)
       if (first < node.status().firstIndex && !day.story.includes('past log saved')) day.tell('past log saved')
     }
     for (const backup of after.backups)

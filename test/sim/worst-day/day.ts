@@ -8,6 +8,7 @@ import { Tables } from '../../../src/server/store/tables.ts'
 import { Machine, todayMs } from '../clusters/machine.ts'
 import { Truth } from '../clusters/truth.ts'
 import { Wires } from '../clusters/wires.ts'
+import type { Probing } from '../listeners/probes.ts'
 import type { Random } from '../world/random.ts'
 import { runTrapped } from '../world/run-trapped.ts'
 import { World } from '../world/world.ts'
@@ -41,6 +42,7 @@ class Over extends Error {}
 export class Day {
   readonly plan: DayPlan
   readonly receiver: Receiver
+  readonly probing: Probing
   readonly world: World
   readonly random: Random
   readonly truth: Truth
@@ -72,6 +74,7 @@ export class Day {
     const suffix = firstMachine === 1 ? '' : ` ${firstMachine}`
     this.plan = plan
     this.receiver = receivers[plan.receiver]
+    this.probing = (this.receiver.kind === 'listener' && plan.probing) || 'no probes'
     this.world = world
     this.random = world.random(`day${suffix}`)
     this.truth = new Truth(world)

@@ -74,7 +74,9 @@ function compareStores(day: Day, wanted: Buffer): void {
 function compareReads(day: Day, host: Host, old: Era): void {
   const { era, random } = day
   const kept = era.rows.map(({ index }) => index).filter((index) => index >= era.keptFrom)
-  for (const after of [0, era.keptFrom, random.pick(kept), random.pick(era.rows).index]) {
+  // With probes, no command may follow the oldest kept position.
+  const lists = [kept, era.rows.map(({ index }) => index)].filter((list) => list.length > 0)
+  for (const after of [0, era.keptFrom, ...lists.map((list) => random.pick(list))]) {
     const { rows, through } = read(day, host, after)
     const isUnsure = era.rows.some(({ index, isUnsure }) => isUnsure && index === after)
     if (rows === null && (isUnsure || after < watchesFrom(day, host))) continue

@@ -1,5 +1,6 @@
 // The parameters of a worst day, drawn from its seed.
 
+import { drawProbing, type Probing } from '../listeners/probes.ts'
 import { Random } from '../world/random.ts'
 
 /** What each node delivers its commands to. */
@@ -29,6 +30,8 @@ export const receivers = {
 export interface DayPlan {
   readonly seed: number
   readonly receiver: keyof typeof receivers
+  /** It counts only with listeners. */
+  readonly probing?: Probing
   readonly size: number
   /** Whether the nodes take snapshots and shorten their logs without being asked. */
   readonly isCompacting: boolean
@@ -42,6 +45,7 @@ export function drawDay(seed: number): DayPlan {
   return {
     seed,
     receiver: random.pick(Object.keys(receivers) as DayPlan['receiver'][]),
+    probing: drawProbing(seed),
     size: random.pick([1, 3, 3, 3]),
     isCompacting: random.chance(0.35),
     disasters: 1 + random.below(3),
@@ -49,6 +53,7 @@ export function drawDay(seed: number): DayPlan {
   }
 }
 
-export function describeDay({ receiver, size, isCompacting }: DayPlan): string {
-  return `a worst day of ${size} nodes with ${receiver} and ${isCompacting ? 'short' : 'long'} logs`
+export function describeDay({ receiver, probing, size, isCompacting }: DayPlan): string {
+  const probes = receivers[receiver].kind === 'listener' && probing ? ` (${probing})` : ''
+  return `a worst day of ${size} nodes with ${receiver}${probes} and ${isCompacting ? 'short' : 'long'} logs`
 }

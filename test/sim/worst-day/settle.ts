@@ -20,8 +20,11 @@ export function settle(day: Day, hosts: readonly Host[] = day.hosts): void {
       obstacles.delete(host)
       const voters = node.status().configuration.members.filter(({ role }) => role === 'voter')
       const hasAll = day.receiver.kind === 'none' || app.position === day.era.positionAt(Number.POSITIVE_INFINITY)
-      if (!hasAll && host.listener !== null) reportGap(day, host)
-      return hasAll && voters.length >= hosts.length && node.appliedIndex('application') >= day.era.lastIndex
+      if (!hasAll && host.listener?.probing === 'no probes') reportGap(day, host)
+      const isConfirmed = day.probing === 'no probes' || hasConfirmed(day, node)
+      return (
+        hasAll && isConfirmed && voters.length >= hosts.length && node.appliedIndex('application') >= day.era.lastIndex
+      )
     }
     const text = `${app.position} ${obstacle.slice(0, 40)}`
     const { nowMs } = day.world
@@ -41,7 +44,13 @@ export function settle(day: Day, hosts: readonly Host[] = day.hosts): void {
     if (!day.era.beginsWith(app.rows)) day.fail('an application has the commands of its history', name)
 }
 
-/** A node can report a gap only together with a command. */
+/** No command follows that would show a refused position, or a poison that is still to be skipped. */
+function hasConfirmed({ era }: Day, node: RaftNode): boolean {
+  const { positionAgeMs, ownPosition, deliveredIndex = 0 } = node.status().listener ?? {}
+  return positionAgeMs !== null && ownPosition === undefined && deliveredIndex >= era.lastIndex
+}
+
+/** Without probes, a node can report a gap only together with a command. */
 function reportGap(day: Day, { node, app }: Host): void {
   const last = day.era.positionAt(Number.POSITIVE_INFINITY)
   if (node === null || last <= day.era.beginning || last >= node.status().firstIndex || app.isDown) return

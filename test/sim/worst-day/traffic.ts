@@ -14,6 +14,9 @@ type StoreCommand = Parameters<typeof encodeStoreCommand>[0]
 
 export const erasure: NewCommand = { kind: 'store', payload: encodeStoreCommand({ op: 'erase' }) }
 
+/** No listener gets it. */
+const storeWrite: NewCommand = { kind: 'store', payload: encodeSet('up', Buffer.from('true'), null) }
+
 export class Traffic {
   /** What else happens after each step, and while the cluster is in its last trouble. See archive.ts. */
   afterStep = () => {}
@@ -106,12 +109,12 @@ export class Traffic {
     day.until('the version rises', () => versionOf(day.node) === day.first.app.release)
   }
 
-  /** A listener gets a gap, and names its position, only with a command. */
+  /** Without probes, a listener gets a gap, and names its position, only with a command. */
   catchUp(hosts = this.#day.hosts): void {
     const day = this.#day
     for (const host of hosts) host.start()
     day.until('a leader is elected', () => day.first.node?.leader() && day.node.store.version > 0)
-    const command = this.newOrder()
+    const command = day.probing === 'no probes' || day.era.rows.length === 0 ? this.newOrder() : storeWrite
     day.until('a write succeeds', () => day.outcome(day.node.proposeCommitted(command, 5000))?.status === 'fulfilled')
     settle(day, hosts)
   }

@@ -44,4 +44,10 @@ describe('a planted bug is caught', { concurrency: 2 }, () => {
       assert.ok(report !== null, 'no history caught it')
     })
   }
+
+  test('probe races with a batch', async ({ name }) => {
+    const bug = plantedBugs.find((planted) => planted.name === name) ?? assert.fail('it is not among the planted bugs')
+    const { report } = await hunt(bug, known[name] ?? 1, 300)
+    assert.equal(report?.violation?.invariant, 'a probe never overlaps a batch')
+  })
 })

@@ -3,8 +3,9 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { SidecarError } from '../../../../src/js/client/client.ts'
-import type { ListenerHook } from '../../../../src/server/delivery/listener/listener.ts'
 import type { Entry } from '../../../../src/server/raft/entry.ts'
+import { followAdvice } from '../../listeners/advice.ts'
+import { checkProbe, isProbe, type SimHook } from '../../listeners/probes.ts'
 import type { Member } from '../../member.ts'
 import type { Program } from '../program.ts'
 import { type IncomingMessage, type ServerResponse, serveHttp } from '../runtime/tcp.ts'
@@ -25,8 +26,9 @@ export class Listener implements Workload {
 
   start(program: Program): void {
     const member = program.member as Member
-    const hook = member.listener?.hookFor(program.owner) as ListenerHook
+    const hook = member.listener?.hookFor(program.owner) as SimHook
     serveHttp(this.#setting.sidecars.appPortOf(member), (request, response) => {
+      if (request.method === 'GET') return void response.writeHead(member.listener?.isDown ? 503 : 204).end()
       const parts: Buffer[] = []
       request.on('data', (part: Buffer) => parts.push(part))
       request.on('end', () => {
@@ -39,7 +41,7 @@ export class Listener implements Workload {
 
   async #take(
     program: Program,
-    hook: ListenerHook,
+    hook: SimHook,
     { after, missed, commands }: Body,
     { request, response }: { readonly request: IncomingMessage; readonly response: ServerResponse },
   ): Promise<void> {
@@ -54,7 +56,12 @@ export class Listener implements Workload {
       if (!isDeepStrictEqual(this.#setting.commandAt(index), command))
         program.violated('state machine safety', `its listener gets ${JSON.stringify(command)} at ${index}`)
     }
-    const outcome = await hook.post({ after, isMissed: missed === true, commands: entries as Entry[] })
+    const { world, profile } = this.#setting.site
+    const deliveredIndex = () => member.node?.status().listener?.deliveredIndex ?? 0
+    const through = commands[0] === undefined ? deliveredIndex() : commands[0].index - 1
+    const call = { after, isMissed: missed === true, commands: entries as Entry[], through }
+    if (isProbe(call)) checkProbe(world, member.id, profile.probing, call)
+    const outcome = await hook.post(call)
     if (outcome.type === 'elsewhere') response.writeHead(409).end(JSON.stringify({ position: outcome.position }))
     else response.writeHead(outcome.type === 'acknowledged' ? 204 : 503).end()
   }
@@ -67,13 +74,28 @@ export class Listener implements Workload {
     if (barrier instanceof SidecarError) return false
     invariants.barrier(program.owner.name, barrier.index, committedBefore)
     if (!member?.hasForgotten) member?.listener?.inbox.checkBarrier(barrier)
+    member?.listener?.checkConfirmed()
     return true
   }
 
   async finish(program: Program): Promise<void> {
-    if (program.member === null) return
-    // A node can report a gap only together with a command.
-    await program.insist('propose', () => program.raft.propose({}))
-    while (!(await this.#read(program))) await program.sleep(1000)
+    const { member } = program
+    if (!member?.listener) return
+    const { listener } = member
+    const { members, profile } = this.#setting.site
+    const pause = () => {
+      if (listener.allowsProbes) followAdvice(member, members)
+      return program.sleep(1000)
+    }
+    // Without probes, a node can report a gap only together with a command.
+    if (!listener.allowsProbes) await program.insist('propose', () => program.raft.propose({}))
+    while (!(await this.#read(program))) await pause()
+    if (!listener.allowsProbes || !listener.savesPosition) return
+    const { position, commands } = listener.database
+    listener.goBack(Math.max(commands.length - 3, 0))
+    while (listener.position < position) {
+      if (profile.probing === 'probes') await this.#read(program)
+      await pause()
+    }
   }
 }
