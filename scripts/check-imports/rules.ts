@@ -21,6 +21,7 @@ interface Folder {
 
 /** For commands that work on files, without a sidecar. */
 const offline = [
+  'base/dump-advice.ts',
   'base/large-files.ts',
   'node/shared/heap.ts',
   'storage/directory/judge-directory.ts',
@@ -122,6 +123,7 @@ const folders: Readonly<Record<string, Folder>> = {
   },
   recovery: {
     values: [
+      'base/dump-advice.ts',
       'base/large-files.ts',
       'base/errors.ts',
       'founding/empty-state.ts',
@@ -136,7 +138,13 @@ const folders: Readonly<Record<string, Folder>> = {
     types: ['raft', 'founding', ...nodeTypes],
   },
   delivery: {
-    values: ['base/errors.ts', 'json', 'base/sleeper.ts', 'storage/snapshots/application-part.ts'],
+    values: [
+      'base/dump-advice.ts',
+      'base/errors.ts',
+      'json',
+      'base/sleeper.ts',
+      'storage/snapshots/application-part.ts',
+    ],
     types: ['raft', 'store', 'node/ports.ts', 'node/shared/application-views.ts'],
   },
   telemetry: {

@@ -44,7 +44,7 @@ export const problemNames = [
    * 1. On **every** node of the side that you give up, do steps 1 to 3 above. Leave these nodes stopped.
    * 2. [Recover](../operate/disasters.md#recover-from-the-loss-of-a-majority) from a node of the side that you keep,
    *    and wait until it accepts writes. With a listener, follow
-   *    [its steps](../webhooks/listeners.md#after-a-restore-or-a-recovery).
+   *    [its steps](../operate/listener-databases.md).
    * 3. Start the stopped nodes and their applications. They join the recovered cluster.
    */
   'history-forked',
@@ -447,7 +447,7 @@ export const problemNames = [
    * the listener, and delivery continues from the position in that copy.
    *
    * After a restore or a recovery, follow
-   * [the steps for listeners](../webhooks/listeners.md#after-a-restore-or-a-recovery).
+   * [the steps for listeners](../operate/listener-databases.md).
    */
   'listener-failing',
   /**
@@ -455,7 +455,7 @@ export const problemNames = [
    * cause this warning.
    *
    * Rebuild what the listener derives from the commands, such as its cache. The warning ends after a day.
-   * A listener that saves its position stops instead. Give it the database of another instance, which ends the warning.
+   * A listener that saves its position stops instead. Give it a working instance's database, which ends the warning.
    */
   'listener-missed',
   /**

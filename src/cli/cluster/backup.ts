@@ -47,7 +47,7 @@ export async function tryRestore(
     const { history, lastIncluded } = backup.verified.metadata
     if (backup.verified.cluster !== crc32(settings.CLUSTER ?? 'default'))
       return { refusal: `${backup.path} is not from the cluster ${settings.CLUSTER}. Give another backup.` }
-    const said = summarizePlan({ ...plan, losesCurrent: false })
+    const said = summarizePlan({ ...plan, losesCurrent: false }, source.listenerAt)
     const summary = settings.APP_URL && !plan.hasState ? { ...said, keeps: `${said.keeps} ${lackOfState}` } : said
     return {
       last: { index: last.index, term: last.term },

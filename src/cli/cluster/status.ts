@@ -107,10 +107,21 @@ export function diagnoses({ name, machines }: ClusterOutline, seen: Sightings): 
   for (const { id } of machines.filter(({ isRemoved }) => !isRemoved)) {
     const sighting = seen.get(id)
     if (sighting === undefined) continue
-    for (const text of new Set('error' in sighting ? [sighting.error] : findingsOf(name, sighting.report)))
-      byText.set(text, [...(byText.get(text) ?? []), id])
+    const texts = new Set('error' in sighting ? [sighting.error] : findingsOf(name, sighting.report))
+    if ('report' in sighting) for (const text of repeatsIn(sighting.report, seen)) texts.delete(text)
+    for (const text of texts) byText.set(text, [...(byText.get(text) ?? []), id])
   }
   return [...byText].map(([text, ids]) => `${ids.join(', ')}: ${text}`).join('\n')
+}
+
+/** Returns what this machine says about the listener of another one, if that machine reports the problem itself. */
+function repeatsIn({ problems = [] }: ServiceReport, seen: Sightings): readonly string[] {
+  return problems.flatMap(({ name, member, text }) => {
+    const other = member === undefined ? undefined : seen.get(member)
+    const own = other && 'report' in other ? other.report.problems : undefined
+    const isRepeat = name.startsWith('listener-') && own?.some((each) => each.name === name && !each.member)
+    return isRepeat ? [text] : []
+  })
 }
 
 function findingsOf(name: string, report: ServiceReport): readonly string[] {

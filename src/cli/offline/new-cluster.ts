@@ -2,7 +2,6 @@
 
 import { randomBytes } from 'node:crypto'
 import type { EntryId } from '../../server/raft/entry.ts'
-import type { Kept } from '../../server/recovery/keeping.ts'
 import { saveCommandNote } from '../../server/recovery/named-command.ts'
 import { beginCluster, type NewCluster } from '../../server/recovery/new-cluster.ts'
 import type { ClusterPlan } from '../../server/recovery/plan.ts'
@@ -73,13 +72,6 @@ export function refusedFor(objections: readonly string[], json: Readonly<Record<
 export function describeObjections(objections: readonly string[]): string {
   const lines = objections.map((objection) => `\n- ${objection}`)
   return `Nothing was changed, because the new cluster would not be the only one:${lines.join('')}`
-}
-
-/** Returns the sentences that say from which saved positions a listener can continue in the new cluster. */
-export function whereListenersContinue(positions: Kept['positions']): string {
-  const { first, last } = positions ?? { first: 0, last: 0 }
-  const which = first === last ? `${last}` : `between ${first} and ${last}`
-  return `A listener continues if its saved position is ${which}. Any other listener stops until you load such a dump.`
 }
 
 /** What to do after `restore` and `recover`. */

@@ -1,10 +1,10 @@
 // The plan of a restore in words for a tired person: what is kept, what is lost, and what to do with the listeners.
 
 import { dirname } from 'node:path'
+import { otherDatabases, whichDumpsFit } from '../../server/base/dump-advice.ts'
 import { describeHistory } from '../../server/recovery/backups/histories.ts'
 import type { RestoreChoice } from '../../server/recovery/choice.ts'
 import { describeMoment } from '../../server/recovery/plan.ts'
-import { whereListenersContinue } from './new-cluster.ts'
 
 export interface PlanSummary {
   readonly keeps: string
@@ -16,15 +16,14 @@ export interface PlanSummary {
   readonly details: readonly string[]
 }
 
-export function summarizePlan(plan: RestoreChoice): PlanSummary {
+/** `listenerAt` is the position of the operator's dump, which the plan has accepted. */
+export function summarizePlan(plan: RestoreChoice, listenerAt?: number): PlanSummary {
   const { members } = plan.backup.verified.metadata.configuration.configuration
   const cluster = ` of the cluster on ${members.map(({ peerAddress }) => peerAddress).join(', ')}`
   return {
     keeps: `Keeps every write${plan.otherHistories.length > 0 ? cluster : ''} through ${describeMoment(plan.last)}.`,
     loses: `Loses every later write${extentOfLoss(plan)}. ${consequences}`,
-    listeners: plan.hasListeners
-      ? `Listeners: if a database has later commands, load an earlier dump. ${whereListenersContinue(plan.positions)}${earlierDumps(plan)}`
-      : null,
+    listeners: plan.hasListeners ? aboutDumps(plan, listenerAt) : null,
     notUsed: notUsed(plan).map((line) => `Not used: ${line}`),
     details: details(plan),
   }
@@ -81,6 +80,11 @@ function details(plan: RestoreChoice): readonly string[] {
       : []),
     ...plan.unusedFiles.slice(1).map((each) => `Not used: ${each}`),
   ]
+}
+
+function aboutDumps(plan: RestoreChoice, listenerAt: number | undefined): string {
+  const fitting = `Listeners: ${whichDumpsFit(plan.positions ?? { first: 0, last: 0 })}.`
+  return `${fitting}${listenerAt === undefined ? earlierDumps(plan) : ''} ${otherDatabases}.`
 }
 
 function earlierDumps(plan: RestoreChoice): string {

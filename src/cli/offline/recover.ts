@@ -3,6 +3,7 @@
 
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { whichDumpsFit } from '../../server/base/dump-advice.ts'
 import { exitCodes, FatalError } from '../../server/base/errors.ts'
 import { type DirectoryConfig, formatAddress } from '../../server/config/config.ts'
 import { latestOf } from '../../server/raft/beginning.ts'
@@ -19,7 +20,7 @@ import { cliExitCodes } from '../exit-codes.ts'
 import { usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { type Replacement, replacing, whatIsKept } from './holding.ts'
-import { carryOut, nextSteps, refusedFor, replayOptions, whereListenersContinue } from './new-cluster.ts'
+import { carryOut, nextSteps, refusedFor, replayOptions } from './new-cluster.ts'
 
 export interface RecoverOptions {
   readonly acceptLoss?: boolean
@@ -150,7 +151,7 @@ function warningsOf({ missing }: Survivor, plan: RecoveryPlan, without: readonly
     missing && `The end of this log is damaged: the entries ${missing.from} to ${missing.through} are missing.`,
     ...without.map((index) => `Entry ${index} is left out. A retry with its idempotency key is refused.`),
     hasListenerGap &&
-      `This log no longer has all commands that its listener lacks. ${whereListenersContinue(positions)}`,
+      `This log no longer has all commands that its listener lacks. ${whichDumpsFit(positions ?? { first: 0, last: 0 })}.`,
     outvoted &&
       `Warning: the application of ${identity.name} ${state} from the majority at entry ${outvoted.index}. Its state may be wrong, and every member of the new cluster gets that state. If you can, recover another member or restore a backup.`,
   ].filter((each) => typeof each === 'string')

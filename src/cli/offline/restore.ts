@@ -106,7 +106,7 @@ async function restoreWith(
       })),
     }),
   }
-  const planText = describeSummary(summarizePlan(plan), verbose)
+  const planText = describeSummary(summarizePlan(plan, settings.listenerAt), verbose)
   if (dryRun) {
     const lines = [...(lacksState ? [lackOfState] : []), planText, 'This was a dry run, so nothing was changed.']
     return { json: { ...json, dryRun }, text: lines.join('\n') }

@@ -35,12 +35,12 @@ export function joinEqualProblems(status: { readonly id: string; readonly proble
 
 /**
  * Returns a key that is equal for the same problem on different members. So "The listener" and "The listener of n2"
- * compare as equal.
+ * compare as equal. The severity does not count, because another member's problem is only a warning here.
  */
-function keyOf({ name, severity, what, next }: Problem, member: string): string {
+function keyOf({ name, what, next }: Problem, member: string): string {
   const text = `${what} ${next}`
     .replace(addressesAndTimes, '')
     .replace(/[\w.-]*\w/g, (word) => (word === member ? '@' : word))
     .replace(/^(The \w+) of @/, '$1')
-  return `${name} ${severity} ${text}`
+  return `${name} ${text}`
 }

@@ -66,3 +66,22 @@ test('`cluster status` shows every problem of every machine that answers, and ea
   // The agent of release 0.10 reports only the node's worst problem.
   assert.match(String(shownFor({}, { backups: 'failed' })[1]), /^n2: The last hourly backup or its copy has failed/)
 })
+
+test('the equal problem of several listeners appears once, unless a machine cannot report its own', async () => {
+  const { world } = await founded()
+  const report = reportOf(world, world.machines[0] as Machine, { readsOld: false, dials: null })
+  const ids = ['n1', 'n2', 'n3']
+  const reportBy = (own: string) => {
+    const others = ids.filter((id) => id !== own)
+    const problems = [
+      { name: 'listener-failing', text: 'The listener is at 8.' },
+      ...others.map((member) => ({ name: 'listener-failing', text: `The listener of ${member} is at 8.`, member })),
+    ]
+    return { report: { ...report, diagnosis: problems[0].text, problems } }
+  }
+  const seen = new Map(ids.map((id) => [id, reportBy(id)]))
+  const outline = { name: 'orders', machines: ids.map((id) => ({ id, ssh: id, isRemoved: false })) }
+  assert.equal(diagnoses(outline, seen), 'n1, n2, n3: The listener is at 8.')
+  seen.delete('n3')
+  assert.equal(diagnoses(outline, seen), 'n1, n2: The listener is at 8.\nn1, n2: The listener of n3 is at 8.')
+})

@@ -18,6 +18,7 @@ export function setUp(position = 0) {
     commandBeforeLog: 0 as number | null,
     unskippedBeforeLog: null,
     hasAllCommandsAfter: () => false,
+    otherListeners: () => ({ working: null as string | null, mayWork: true }),
     savedCommitIndex: Infinity,
   })
   log.append(...commands(1, 2), entry({ term: 3, index: 3, kind: 'noop' }), ...commands(4, 6))

@@ -147,7 +147,7 @@ test('a listener that needs commands which are gone is retried until it has the 
   await clock.advance(60_000)
   assert.match(
     listener.progress.blocked ?? '',
-    /is at 1, and the log no longer has .* copy another instance's database/,
+    /is at 1, and the log no longer has .* a copy of a working instance's database/,
   )
   route.answer = strictAt(2)
   await clock.advance(2000)
@@ -222,7 +222,10 @@ describe('a position of another history', () => {
     log.confirmed = Promise.resolve(9)
     const listener = await start()
     await clock.advance(10_000)
-    assert.match(listener.blocked ?? '', /is at 8, which belongs to another .* copy another instance's database/)
+    assert.match(
+      listener.blocked ?? '',
+      /is at 8\..* database is from another history.* a working instance's database/,
+    )
     assert.deepEqual([listener.progress.deliveredIndex, listener.acknowledgedIndex], [4, 0])
     route.answer = strictAt(8, timestampOf(log.entries[7]))
     await clock.advance(2000)
@@ -338,7 +341,7 @@ test('neither a missing timestamp nor a redelivery ends the refusal of a positio
   route.answer = strictAt(2)
   await clock.advance(2000)
   await assert.rejects(listener.redeliver(2, 5000), /was refused at that position/)
-  route.answer = strictAt(2, /set its positionTimestamp to (.*)/.exec(listener.blocked ?? '')?.[1])
+  route.answer = strictAt(2, /set its positionTimestamp to (\S+Z)/.exec(listener.blocked ?? '')?.[1])
   await clock.advance(2000)
   assert.equal(route.calls.at(-1), '2: 4 5 6')
 })

@@ -41,14 +41,16 @@ test('a dump chooses the backup from which commands are kept, and an unfit one i
   const fitting = `between ${cluster.at(10)} and ${cluster.at(65)}`
   await assert.rejects(
     directory.restore(null, cluster.at(66)),
-    new RegExp(`has commands that this restore lacks.*${fitting}`),
+    new RegExp(
+      `newer than the restored log, or from another history, .* only copy .* Keep that dump.*${fitting}.*If no dump fits`,
+    ),
   )
   for (const position of [0, cluster.at(9)])
     await assert.rejects(
       directory.restore(null, position),
-      new RegExp(`needs commands that this restore lacks.*${fitting}`),
+      new RegExp(`too old, or from another history.*${fitting}. Load a later dump`),
     )
-  await assert.rejects(directory.restore(null, cluster.at(61)), /not a command/)
+  await assert.rejects(directory.restore(null, cluster.at(61)), /dump is from another history/)
 })
 
 test('a log file that is cut at any byte, or has any byte changed, is refused by name', async () => {
@@ -247,7 +249,7 @@ test('a dump that lies between the last command of a backup and its end is from 
   await directory.backUp(cluster)
   await directory.save(cluster.through(20))
   assert.equal((await directory.restore(null, cluster.at(10))).kept[0], cluster.at(13))
-  await assert.rejects(directory.restore(null, cluster.at(11)), /not a command/)
+  await assert.rejects(directory.restore(null, cluster.at(11)), /dump is from another history/)
 })
 
 test('a refusal after an undo names the later entries that an earlier backup leads to', async () => {

@@ -258,8 +258,14 @@ describe('the plan', () => {
     assert.deepEqual(describeSummary(summary, false).split('\n'), [
       `Keeps every write through ${kept} (entry ${cluster.at(45)}).`,
       `Loses every later write: at least 15 log entries, through ${end}. Jobs that have finished since then run again, and a repeated request applies again.`,
-      `Listeners: if a database has later commands, load an earlier dump. A listener continues if its saved position is between ${cluster.at(30)} and ${cluster.at(45)}. Any other listener stops until you load such a dump. With --listener-at, a dump fits from position ${cluster.at(10)} on.`,
+      `Listeners: A dump from this history fits if its position is between ${cluster.at(30)} and ${cluster.at(45)}. With --listener-at, a dump fits from position ${cluster.at(10)} on. Any other listener stops. A database with a lower position is too old, or from another history. One with a higher position is newer than the restored log, or from another history, and may be the only copy of some commands. Keep a dump of it, and see "If no dump fits" in docs/operate/listener-databases.md.`,
     ])
     assert.match(describeSummary(summary, true), RegExp(`${second}.*15 kept, 0 left out as skipped, 15 lost`, 's'))
+  })
+
+  test('it does not ask for a --listener-at that was given', async () => {
+    const { cluster, directory } = await filled()
+    const plan = await directory.restore({ index: cluster.at(45) }, cluster.at(40))
+    assert.doesNotMatch(String(summarizePlan(plan, cluster.at(40)).listeners), /--listener-at/)
   })
 })

@@ -94,7 +94,12 @@ export async function inspectMachine(
     missingDisk: await missingDisk(service.unit, directory),
     node,
     diagnosis: status?.diagnosis ?? (hasFailed ? await lastWords(service.unit, 'err') : String(asked)),
-    problems: status?.problems.map(({ name, what, next }) => ({ name, text: next ? `${what} ${next}` : what })) ?? [],
+    problems:
+      status?.problems.map(({ name, what, next, member, others }) => ({
+        name,
+        text: next ? `${what} ${next}` : what,
+        ...(member !== null && others === undefined && { member }),
+      })) ?? [],
     ...found,
     old: readsOld || found.data === null ? await inspectOld(directory, knownOld) : [],
     ...(await backupsOf(service, found.data).catch(() => ({ backups: 'unknown' as const }))),

@@ -55,8 +55,11 @@ export interface ServiceReport {
   readonly node: RunningNode | null
   /** The node's worst problem, or why it does not answer or its files cannot be read. */
   readonly diagnosis: string
-  /** All problems of the running node, the worst first. Absent in release 0.10. */
-  readonly problems?: readonly { readonly name: string; readonly text: string }[]
+  /**
+   * All problems of the running node, the worst first. Absent in release 0.10. `member` is set from release 0.12 on, if
+   * the problem is only about that other member.
+   */
+  readonly problems?: readonly { readonly name: string; readonly text: string; readonly member?: string }[]
   /** The members whose port for peers accepts a connection from this machine. Empty unless the command asks. */
   readonly listening: readonly string[]
 }

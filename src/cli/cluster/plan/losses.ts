@@ -25,11 +25,13 @@ export function describeConsequences(
   const loss = outcome && !copy ? lossOfRestore(outcome, present) : null
   const hasListeners = machines.some(({ listed }) => listed.settings.APP_WEBHOOK_URL)
   const listeners = [
-    summary?.listeners ?? (hasListeners && 'A listener that has a lost command stops until you load an earlier dump.'),
+    summary?.listeners ??
+      (hasListeners &&
+        'A listener that has a lost command stops, and its database may be the only copy of that command.'),
     outcome &&
       source.kind === 'restore' &&
       source.listenerAt !== undefined &&
-      `Your dump at position ${source.listenerAt} fits.`,
+      `The position of your dump, ${source.listenerAt}, fits.`,
     hasListeners && "This changes no listener's database. Dump each one first, if it still exists.",
   ]
   const notes = [

@@ -38,7 +38,7 @@ export interface HookRequest {
   readonly body: Buffer | null
   readonly traceparent?: string | null
   readonly headers?: Readonly<Record<string, string>>
-  /** Whether the request may be sent again immediately, if the server has closed a reused connection without answering. */
+  /** Whether to send the request again immediately, if the server closes a reused connection without an answer. */
   readonly mayRepeat?: boolean | undefined
   /** Called when the answer begins. `cancel` ends the request. */
   readonly onHeaders?: ((headers: ResponseHeaders, cancel: () => void) => void) | undefined

@@ -7,14 +7,13 @@ import type { NamedPosition } from '../http/answers.ts'
 import { type FailedAttempt, failed } from '../shared/obstacle.ts'
 import { entryAt, oldestStart, type Start, startAfter } from './log-start.ts'
 import type { Place, SavedPlace } from './place.ts'
+import { whyGone, whyRefused, whyUnsure } from './refusals.ts'
 
 type Verdict =
   | { readonly type: 'in-log'; readonly start: Start }
   /** The position is accepted, although that command has left the log and this node has not recorded its delivery. */
   | { readonly type: 'before-log' }
   | FailedAttempt
-
-const copy = "Stop it, keep its database aside, and copy another instance's database to it"
 
 /**
  * Decides whether delivery can continue from the position in a listener's 409. A refusal never advises an earlier
@@ -24,9 +23,11 @@ export async function judgePosition(
   { position, timestampMs }: NamedPosition,
   { source, place, commitIndex }: { readonly source: ListenerSource; readonly place: Place; commitIndex(): number },
 ): Promise<Verdict> {
-  const refuse = async (evidence = '') => {
+  const explain = (check?: string) =>
+    whyRefused(position, { source, place: place.now, commitIndex: commitIndex(), check })
+  const refuse = async (reason = explain()) => {
     await place.refuse(position)
-    return failed('foreign', `${explainPositionOfOtherHistory(position, place.now, source)}${evidence}`)
+    return failed('foreign', reason)
   }
   const wasRefused = position > 0 && position === place.now.foreign
   if (position > commitIndex() && !wasRefused) {
@@ -38,18 +39,16 @@ export async function judgePosition(
   if (timestampMs !== undefined && entry !== undefined && entry.timestampMs !== timestampMs) {
     const [named, logged] = [timestampMs, entry.timestampMs].map((ms) => new Date(ms).toISOString())
     const check = 'First check that it saves the timestamp with its zone and its milliseconds'
-    return await refuse(`. Its positionTimestamp is ${named}, but that entry has ${logged}. ${check}`)
+    return await refuse(explain(`Its positionTimestamp is ${named}, but that entry has ${logged}. ${check}`))
   }
   if (entry !== undefined && timestampMs === undefined && isUnsure(position, source) && place.takenIndex === 0)
-    return await refuse(
-      '. It may have another command under that index, which only a positionTimestamp can rule out. Without one, use an earlier dump',
-    )
+    return await refuse(whyUnsure(position, source))
   if (wasRefused && (entry === undefined || !isCommand(entry))) return await refuse()
   // This position was refused before as one from another cluster's log. Accept it only with a timestamp that matches
   // this log's entry, which shows that the listener's database was replaced.
   if (wasRefused && entry !== undefined && timestampMs === undefined) {
     const logged = new Date(entry.timestampMs).toISOString()
-    return await refuse(`. If you have set that position by hand, also set its positionTimestamp to ${logged}`)
+    return await refuse(explain(`If you have set that position by hand, also set its positionTimestamp to ${logged}`))
   }
   const start = await startAfter(source, position, commitIndex())
   if (start === 'foreign') return await refuse()
@@ -73,21 +72,6 @@ export function isUnsure(position: number, { kept }: ListenerSource): boolean {
   )
 }
 
-/**
- * Explains why delivery cannot continue from `position`. `next` is the oldest position from which it can. The advice
- * gives up no command that is still in the log.
- */
-function whyGone(position: number, next: number, source: ListenerSource): string {
-  const { commandBeforeLog, firstIndex } = source
-  const isCertain = commandBeforeLog !== null && !source.isSkipped(commandBeforeLog)
-  const gone = `the log ${isCertain ? 'no longer has the' : 'may no longer have all'} commands after that`
-  const order = 'Make that copy while this node runs, and then start the listener. An earlier copy may be too old'
-  const giveUp = `If no instance works, set its position to ${next} to accept the gap, and its timestamp to null`
-  const byHand = `. Before that, apply command ${next} yourself, which \`raft-sidecar commands --no-follow\` prints`
-  const isLeftOut = next >= firstIndex && !source.isSkipped(next)
-  return `The listener is at ${position}, and ${gone}. ${copy}. ${order}. ${giveUp}${isLeftOut ? byHand : ''}`
-}
-
 /** Returns the failure for a listener whose position is beyond what this node knows to be committed. */
 function unconfirmed(position: number): FailedAttempt {
   const unknown = 'this node does not know yet that the cluster has committed that much'
@@ -101,31 +85,4 @@ function unconfirmed(position: number): FailedAttempt {
 function hasTaken(position: number, place: SavedPlace, source: ListenerSource): boolean {
   if (position <= place.index) return position > place.position && source.isSkipped(position)
   return place.index < source.firstIndex - 1
-}
-
-function explainPositionOfOtherHistory(position: number, place: SavedPlace, source: ListenerSource): string {
-  const { beginning } = source
-  const state = `The listener is at ${position}`
-  if (position > place.renumberedAfter && position <= place.renumberedThrough) {
-    const moved = position - place.renumberedAfter + beginning.index
-    return `${state}, and the recovery has given that command another index. Set its position to ${moved}`
-  }
-  const isBeforeCompaction =
-    !beginning.isEmpty && position <= beginning.index && source.firstIndex > beginning.index + 1
-  const history = isBeforeCompaction
-    ? 'is from before the restore or the recovery, and this node no longer has the commands of that time'
-    : 'belongs to another cluster, or to this one before it was restored or a disk went back'
-  const manual = 'If no instance works, see "After a restore or a recovery" in docs/webhooks/listeners.md'
-  const dump = beginning.isEmpty || position > beginning.index ? '' : dumpAdvice(source)
-  return `${state}, which ${history}. ${copy}${dump}. ${manual}`
-}
-
-/**
- * Returns a clause for an error message: the positions of database dumps from which the restored cluster can continue.
- */
-function dumpAdvice({ kept, unskippedBeforeLog }: ListenerSource): string {
-  if (kept === null) return unskippedBeforeLog ? `, or load a dump whose position is ${unskippedBeforeLog}` : ''
-  const first = kept.after ?? kept.from + 1
-  const last = Math.max(first, kept.through)
-  return `, or load a dump whose position is ${first === last ? first : `between ${first} and ${last}`}`
 }

@@ -28,6 +28,7 @@ export function deliverySource(core: Core, parts: Parts): DeliverySource & Liste
       return command && lastUnskipped(core.store.listeners, command)
     },
     hasAllCommandsAfter: (index) => listeners.hasAllCommandsAfter(index),
+    otherListeners: () => listeners.others(),
     get savedCommitIndex() {
       return core.options.storage.savedCommitIndex
     },

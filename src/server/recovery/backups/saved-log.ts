@@ -209,7 +209,7 @@ async function oldestPositionOf(
 function wayToEarlierDump(directory: GivenDirectory, oldest: Continued, position: number): string | undefined {
   const backups = directory.backups.filter(({ index }) => index < oldest.index)
   if (!backups.some(({ end }) => end.index >= position)) return undefined
-  return `Use a later dump, or go back before a restore or a gap in the log. ${describeRanges(backups)}`
+  return `The dump may also fit a point before an earlier restore, or before a gap in the log. ${describeRanges(backups)}`
 }
 
 const placeStrays =

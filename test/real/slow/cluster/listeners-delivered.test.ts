@@ -207,7 +207,7 @@ test('after a restore, the status explains why the barriers of a listener wait',
   await command(node, 'snapshot', `${node.dataDir}.snapshot`)
   await cluster.kill('n1', 'SIGTERM')
   const { error } = await command(node, 'restore', `${node.dataDir}.snapshot`, '--replace')
-  assert.match(error, /A listener continues if its saved position is \d+\./)
+  assert.match(error, /A dump from this history fits if its position is \d+\./)
   cluster.start('n1')
   await cluster.serve()
   await until('the advice', async () =>

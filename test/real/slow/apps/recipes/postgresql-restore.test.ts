@@ -67,10 +67,7 @@ test('after the loss of all data, each database holds every order from before th
   for (const { position } of [tooOld, tooNew]) {
     const { exitCode, error } = await command(first.node, 'restore', backups, '--listener-at', position)
     assert.equal(exitCode, 65, error)
-    assert.match(
-      error,
-      new RegExp(`from ${position}: .* Nothing was changed\\. A dump fits if its position is between`),
-    )
+    assert.match(error, new RegExp(`from ${position}\\. Nothing was changed\\. .* fits if its position is between`))
   }
   await succeed('restore', backups, '--listener-at', fitting.position)
   for (const { node, database, restart } of instances) {
