@@ -39,7 +39,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     "A read after `GET /v1/barrier?wait=delivered` is linearizable only if the listener saves its position, and the reader finds at least the barrier's position in the database.",
     'A `skip` leaves the command in the databases that have it. `skip --strict` refuses then, but a node that was just killed may have forgotten a delivery.',
     'A node refuses a listener whose position belongs to another history. If the log has already passed that position, the node notices this only by comparing `positionTimestamp` with its own entry there.',
-    'After a recovery, a machine that joins may have other commands under the last indexes. Its node notices that only if it gets the kept commands, so let the machines join before the log is compacted. Do not copy such a database to the recovered machine.',
+    'After a recovery, a machine that joins may have other commands under the last indexes. Its node notices that only if it gets the kept commands, so let the machines join within a day. Do not copy such a database to the recovered machine.',
     'After a restore, a recovery or an undo, no node notices that an application without a saved position has commands that were lost. That holds for hooks too. Empty the application, or load an earlier copy.',
   ],
   Restores: [
