@@ -24,19 +24,23 @@ export default {
   },
 }
 
-function receive(request, { DB, APP_SECRET }) {
-  return createListener({
+async function receive(request, { DB, APP_SECRET }) {
+  const response = await createListener({
     secret: APP_SECRET,
     async commit(take) {
       const { after, commands, position, timestamp } = take(await DB.prepare('SELECT * FROM raft').first())
       const items = JSON.stringify(commands.map(({ command }) => command?.item).filter(isItem))
       const unmoved = '(SELECT position FROM raft) = ?'
-      await DB.batch([
+      const [, moved] = await DB.batch([
         DB.prepare(`INSERT INTO orders (item) SELECT value FROM json_each(?) WHERE ${unmoved}`).bind(items, after),
         DB.prepare(`UPDATE raft SET position = ?, timestamp = ? WHERE ${unmoved}`).bind(position, timestamp, after),
       ])
+      if (moved.meta.changes === 0) throw new Error('Another request was first')
     },
   })(request)
+  // After the refusal of an unread request, workerd would drop the connection, and the next request with it.
+  if (!request.bodyUsed) await request.body?.pipeTo(new WritableStream())
+  return response
 }
 
 /** After any 5xx, the user retries with the same key. */

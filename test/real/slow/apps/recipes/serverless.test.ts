@@ -12,7 +12,7 @@ import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
-import { project } from '../../../../../scripts/build/compile.ts'
+import { project, sidecarProgram } from '../../../../../scripts/build/compile.ts'
 import { freePorts } from '../../../../../scripts/harness/ports.ts'
 import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
 import { configure, proxyEnv, whyNoProxy } from '../../../../../scripts/harness/proxies.ts'
@@ -175,6 +175,16 @@ test('a Worker loads the hooks, and its client sends a password and notices a de
   )
 })
 
+test('the Worker passes check-hooks', { skip: noMiniflare }, async (t) => {
+  const env = { APP_SECRET: `whsec_${'a'.repeat(32)}` }
+  const worker = await workerOf(await readFile('docs/examples/worker.mjs', 'utf8'))
+  const platform = await startPlatform(t, { ...worker, d1Databases: ['DB'], bindings: env })
+  const args = ['check-hooks', `${await platform.ready}raft/commands`, '--listener', '--allow-reset']
+  const { stdout } = await run(process.execPath, [sidecarProgram, ...args], { env }).catch((failed) => failed)
+  assert.match(stdout, /^\d+ ok, 0 failed, 0 skipped/m)
+  assert.match(stdout, /^ok +probe:/m)
+})
+
 test('the Worker applies every order once and in order, through a killed leader and a rotation of the secret', {
   skip: whyNoProxy('caddy') || noMiniflare,
 }, async (t) => {
@@ -256,7 +266,5 @@ test('the Worker applies every order once and in order, through a killed leader 
   assert.deepEqual(logged.toSorted(), ordered.toSorted())
   const rows = logged.map((item, at) => ({ number: at + 1, item }))
   assert.deepEqual(await (await fetch(`${worker}/orders`)).json(), rows)
-  const unsigned = await fetch(`${worker}/raft/commands`, { method: 'POST', body: '{"after":0,"commands":[]}' })
-  assert.equal(unsigned.status, 401)
   assert.deepEqual(cluster.surprises, [])
 })
