@@ -104,6 +104,7 @@ test('a restore onto a new machine is refused while a removed machine may get th
   site.add()
   site.machine('n1').reboot({ isMounted: false })
   await refuses(site, /n1 has no disk at \/data, and could continue the old cluster/, restore)
+  await refuses(site, /n1 has no disk at \/data, and could continue an earlier cluster/, { new: true })
   site.machine('n1').reboot()
   await refuses(site, /n1 would keep the old cluster's data/, restore)
   site.machine('n1').switchOff()

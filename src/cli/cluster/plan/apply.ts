@@ -111,6 +111,11 @@ function refuseUnlistedMembers(file: ClusterFile, holders: readonly DataHolder[]
 }
 
 function planFounding(file: ClusterFile, { wanted, removed }: MachineSurvey, wishes: ApplyWishes): CommandPlan {
+  const unseen = removed.find(({ isEnabled, missingDisk }) => isEnabled && missingDisk !== null)
+  if (unseen)
+    refusePlan(
+      `${unseen.id} has no disk at ${unseen.missingDisk}, and could continue an earlier cluster once that disk is back. Mount the disk, or switch the machine off.`,
+    )
   const former = removed.filter((machine) => !isEmpty(machine))
   if (former.length > 0)
     refusePlan(
