@@ -24,8 +24,8 @@ export default {
   },
 }
 
-async function receive(request, { DB, APP_SECRET }) {
-  const response = await createListener({
+function receive(request, { DB, APP_SECRET }) {
+  return createListener({
     secret: APP_SECRET,
     async commit(take) {
       const { after, commands, position, timestamp } = take(await DB.prepare('SELECT * FROM raft').first())
@@ -38,9 +38,6 @@ async function receive(request, { DB, APP_SECRET }) {
       if (moved.meta.changes === 0) throw new Error('Another request was first')
     },
   })(request)
-  // After the refusal of an unread request, workerd would drop the connection, and the next request with it.
-  if (!request.bodyUsed) await request.body?.pipeTo(new WritableStream())
-  return response
 }
 
 /** After any 5xx, the user retries with the same key. */

@@ -244,7 +244,7 @@ export function parseApi(text: string): string {
   const url = URL.canParse(address) ? new URL(address) : null
   if (url?.protocol === 'https:')
     throw new InvalidArgumentError(
-      'The API has no TLS: give http://host:port. Programs reach one behind a proxy with the option `fetch` of the client.',
+      'The API has no TLS: give http://host:port. Only the client libraries reach a node through a proxy with TLS.',
     )
   const plain = url?.protocol === 'http:' && url.href === `${url.origin}/`
   if (!plain) throw new InvalidArgumentError('Give http://host:port or unix:/path.')

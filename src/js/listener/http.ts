@@ -54,7 +54,11 @@ export function handlerFor(answer: (request: SidecarRequest) => Promise<Listener
     const { status, body } = await answer(isNode ? fromNode(request) : fromFetch(request)).catch(answerToError)
     const headers = { ...(body && { 'content-type': 'application/json' }), ...(status === 405 && { allow: 'POST' }) }
     const text = body ? JSON.stringify(body) : null
-    if (!isNode) return new Response(text, { status, headers })
+    if (!isNode) {
+      // After the refusal of an unread request, workerd would drop the connection, and the next request with it.
+      if (!request.bodyUsed) await readParts(request.body ?? [], false).catch(() => {})
+      return new Response(text, { status, headers })
+    }
     // A middleware for timeouts may have answered meanwhile.
     if (response.headersSent) return undefined
     response.writeHead(status, headers)

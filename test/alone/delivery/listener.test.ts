@@ -222,10 +222,7 @@ describe('a position of another history', () => {
     log.confirmed = Promise.resolve(9)
     const listener = await start()
     await clock.advance(10_000)
-    assert.match(
-      listener.blocked ?? '',
-      /is at 8\..* database is from another history.* a working instance's database/,
-    )
+    assert.match(listener.blocked ?? '', /is at 8\..* database is from another history.* a working instance's database/)
     assert.deepEqual([listener.progress.deliveredIndex, listener.acknowledgedIndex], [4, 0])
     route.answer = strictAt(8, timestampOf(log.entries[7]))
     await clock.advance(2000)

@@ -747,7 +747,7 @@ describe('wrong command lines', () => {
     [['get', 'a', '--api', 'http://x/path'], /Give http:\/\/host:port or unix:\/path\./],
     [
       ['get', 'a', '--api', 'https://x'],
-      /The API has no TLS: give http:\/\/host:port\. .* option `fetch` of the client\./,
+      /The API has no TLS: give http:\/\/host:port\. Only the client libraries reach/,
     ],
     [['get', 'a', '--token-file', '/nowhere/token'], /^raft-sidecar: Cannot read \/nowhere\/token: ENOENT/],
     [['propose'], /^raft-sidecar: Give the command either as JSON or with --bytes-file\n$/],
