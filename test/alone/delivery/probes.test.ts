@@ -151,6 +151,19 @@ test('a cache acknowledges a gap by its answer to a probe', async () => {
   assert.notEqual(listener.progress.missedAtMs, null)
 })
 
+test('an empty database that may lack commands passes barriers, and is still told with the next batch', async () => {
+  const { log, route, clock, compact, start } = setUp(0)
+  compact(6, 0)
+  route.answer = strictAt(0)
+  const listener = await start({ probes: true })
+  await clock.advance(10_000)
+  assert.deepEqual([route.calls, listener.acknowledgedIndex], [['missed probe'], 6])
+  log.append(command(7))
+  listener.commit(7)
+  await clock.settle()
+  assert.deepEqual([route.calls.slice(1), listener.acknowledgedIndex], [['missed 0: 7'], 7])
+})
+
 test('a copied database ends a gap and its warning, although its command has left the log', async () => {
   const { route, clock, compact, start } = setUp(2)
   compact(6, 6)

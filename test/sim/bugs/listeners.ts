@@ -82,7 +82,7 @@ export const listenerBugs: readonly PlantedBug[] = [
   ),
   inScene(
     'a command in a gap counts as delivered only',
-    bug('open gap counts as delivered', listener, 'return missed === 1 || ', 'return '),
+    bug('open gap counts as delivered', listener, '(missed === 1 && !this.#isEmptyInPlace) || ', ''),
   ),
   inScene(
     'a command that other listeners have taken',
