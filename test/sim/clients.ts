@@ -391,7 +391,7 @@ export class Clients {
     this.#invariants.barrier(member.id, barrier.index, committedBefore)
     listener.inbox.checkBarrier(barrier)
     listener.checkConfirmed()
-    if (!listener.savesPosition) return true
+    if (!listener.savesPosition || listener.inbox.hasUnknownGap(barrier.index)) return true
     await this.#pause(this.#random.exponential(2))
     const isCurrent = listener.position >= barrier.position
     if (isCurrent) this.history.saw(id, listener.database.valueOf(key))

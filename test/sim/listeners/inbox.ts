@@ -21,6 +21,8 @@ export class Inbox {
   readonly #member: Member
   /** The commands that the listener has ever had, or whose loss it has accepted. */
   readonly #heard = new Set<Entry>()
+  /** Whether a probe has ever said `missed`. */
+  #wasToldByProbe = false
 
   constructor(around: Surroundings, member: Member) {
     this.#around = around
@@ -55,9 +57,22 @@ export class Inbox {
     return this.commandsBetween(after, through)
   }
 
+  /**
+   * Whether an empty database was told by a probe that it lacks commands, all from before the cluster version of
+   * listeners. Its node cannot tell that from a cluster that has never had a command, so barriers pass.
+   */
+  hasUnknownGap(through: number): boolean {
+    if (!this.#wasToldByProbe || this.#member.listener?.position !== 0) return false
+    const { invariants, gaps } = this.#around
+    const last = this.commandsBetween(0, through).at(-1)?.index ?? Infinity
+    const isExcused = this.#member.listener.hasGoneBack || gaps.mayMiss(this.#member.id, last)
+    return last < invariants.model.indexOfVersion(since.listeners) && isExcused
+  }
+
   check(request: Call): void {
     this.#member.listener?.excuseForeignPosition()
     if (!isProbe(request)) this.#checkOrder(request)
+    else if (request.isMissed) this.#wasToldByProbe = true
     const lacking = this.#lacking(request.through)
     const last = lacking.at(-1)
     if (last === undefined) return
@@ -79,7 +94,7 @@ export class Inbox {
   checkBarrier({ index, position }: DeliveredBarrier): void {
     this.#member.listener?.excuseForeignPosition()
     const [lacking] = [...this.#lacking(index), ...this.commandsBetween(position, index)]
-    if (lacking === undefined) return
+    if (lacking === undefined || this.hasUnknownGap(index)) return
     const barrier = `the barrier at ${index} has passed with position ${position}`
     this.#violated('a delivered command has arrived', `is not at ${lacking.index}, but ${barrier}`)
   }
@@ -98,7 +113,9 @@ export class Inbox {
         this.#violated('a skipped command stays skipped', `gets ${index}`)
       const wanted = this.commandsBetween(previous, index - 1).at(-1)?.index ?? previous
       // A snapshot does not know the commands from before the cluster version of listeners.
-      const mayBeUnknown = isMissed && previous === after && wanted < invariants.model.indexOfVersion(since.listeners)
+      // Only a listener without a position can acknowledge a gap in a probe.
+      const isTold = isMissed || (after === 0 && this.#wasToldByProbe && !this.#member.listener?.savesPosition)
+      const mayBeUnknown = isTold && previous === after && wanted < invariants.model.indexOfVersion(since.listeners)
       if (index <= previous || this.entryAt(index)?.term !== term || (previous !== wanted && !mayBeUnknown))
         this.#violated(invariant, `gets ${index}/t${term} after ${previous}, not after ${wanted}`)
       previous = index

@@ -49,7 +49,7 @@ function loadDumps(site: Site, hosts: readonly Host[]): void {
       host.listener.checkConfirmed()
       followAdvice(host, hosts)
     }
-    const stale = loaded.find(({ listener }) => listener.position < wanted)
+    const stale = loaded.find(({ listener }) => listener.position < wanted && !listener.inbox.hasUnknownGap(wanted))
     const blocked = stale?.node?.status().listener?.blocked
     return stale ? `the listener of ${stale.id} is at ${stale.listener.position}, not at ${wanted}: ${blocked}` : null
   })
