@@ -108,6 +108,19 @@ export const problemNames = [
    */
   'no-quorum',
   /**
+   * Another program has shortened a file in the data directory, or has deleted one that the node cannot copy back. The
+   * node completes no writes, and would not start again. **Do not stop it before you have read its advice**, because
+   * its memory may be the last copy of your data.
+   *
+   * If the copy has failed on a full disk, free some space. The node then continues within a minute.
+   *
+   * If the other members still write, stop this node, run `raft-sidecar reset` there, and start it. Otherwise stop no
+   * node. Run `raft-sidecar snapshot FILE` on every member, and
+   * [restore](../operate/disasters.md#restore-a-backup) the backup with the highest entry. Commands that no listener
+   * and no snapshot has may be lost.
+   */
+  'file-lost',
+  /**
    * The disk of a node is full. A leader with a full disk hands over to a node with free space. If no node can take
    * over, writes that need space get HTTP 507. Reads and deletes still work, and workers can finish jobs while
    * `DISK_RESERVE_BYTES` lasts.
@@ -360,6 +373,14 @@ export const problemNames = [
    * also reports [`log-grows`](#log-grows).
    */
   'disk-nearly-full',
+  /**
+   * Another program has deleted or replaced a file in the data directory, and the node has put it back. Nothing is
+   * lost, but a node that is killed before it notices would lose the whole file.
+   *
+   * Find that program, such as a cleaning script or logrotate, and keep it out of the data directory. The warning ends
+   * after a day, or when the node restarts.
+   */
+  'file-put-back',
   /**
    * The store takes more than half of this node's heap. A node that catches up from a snapshot holds two stores for a
    * moment, and could run out of memory.

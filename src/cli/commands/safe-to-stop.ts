@@ -14,6 +14,7 @@ interface Verdict {
    * `last-instance`: a majority remains, but no other instance of the application would answer commands.
    * `certificate-expired`: the remaining majority would depend on connections that cannot be opened again.
    * `credentials-unusable`: a majority remains, but this node may not connect again with its present files.
+   * `file-lost`: this node has lost a file, so it would not start again, and its memory may be the last copy.
    * `part-broken`: a bug breaks a part of the status that the verdict needs.
    */
   readonly reason:
@@ -26,6 +27,7 @@ interface Verdict {
     | 'certificate-expired'
     | 'credentials-unusable'
     | 'part-broken'
+    | 'file-lost'
   readonly detail: string
 }
 
@@ -53,6 +55,8 @@ export function judgeStop(status: Status): Verdict {
   const broken = status.problems.find(({ parts }) => parts?.some((part) => neededParts.includes(part)))
   if (broken !== undefined)
     return { safeToStop: false, reason: 'part-broken', detail: `${status.id} cannot tell. ${broken.what}` }
+  const lost = status.problems.find(({ name, member }) => name === 'file-lost' && member === null)
+  if (lost !== undefined) return { safeToStop: false, reason: 'file-lost', detail: `${lost.what} ${lost.next}` }
   const verdict = judgeVotes(status)
   return (verdict.safeToStop && (judgeCredentials(status) ?? judgeInstances(status))) || verdict
 }

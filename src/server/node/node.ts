@@ -177,6 +177,7 @@ export function createNode(options: NodeOptions): RaftNode {
       takeBackup({
         readBarrier,
         lastWriteMs: () => core.store.now.timestampMs,
+        hasLostFile: () => Boolean(options.storage.accidents?.lost),
         take: () => takeSnapshot({ isBackup: true }),
         open: () => parts.snapshots.openBackup(),
       }),

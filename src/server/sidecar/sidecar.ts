@@ -29,9 +29,10 @@ import { TcpTransport } from '../peers/transport.ts'
 import { nodeName } from '../raft/configuration.ts'
 import { refuseRestoreInParent } from '../recovery/nested-node.ts'
 import { commandDigest } from '../storage/command-digest.ts'
-import { lockDirectory, readBootId } from '../storage/directory/directory-lock.ts'
+import { isStillOwner, lockDirectory, readBootId } from '../storage/directory/directory-lock.ts'
 import { beginningOf, isFounded, type WantedIdentity } from '../storage/directory/open-directory.ts'
 import { nodeDisk } from '../storage/disk/node-disk.ts'
+import { FileGuard } from '../storage/guard/file-guard.ts'
 import { encodeEntry } from '../storage/log/record.ts'
 import { KnownPeersFile } from '../storage/small-files/known-peers.ts'
 import type { Identity } from '../storage/small-files/metafile.ts'
@@ -418,8 +419,21 @@ async function open(
   logger: Logger,
   onFailure: (error: FatalError) => void,
 ): Promise<DurableStorage> {
-  return await openStorage({
+  const guard = new FileGuard({
     disk: nodeDisk,
+    directory: config.dataDir,
+    after: systemClock.after,
+    isOwner: () => isStillOwner(config.dataDir),
+    onPutBack: (path) =>
+      logger.error({ event: 'file-put-back', path }, `Another program has deleted or replaced ${path}. It is back`),
+    onLost: (path, why) => {
+      const next = 'This node completes no writes. Run `raft-sidecar status` before you stop it'
+      logger.error({ event: 'file-lost', path }, `Another program has deleted or shortened ${path}. ${why}. ${next}`)
+    },
+  })
+  return await openStorage({
+    disk: guard.disk,
+    guard,
     directory: config.dataDir,
     identity,
     newRunId: randomBytes(8).toString('hex'),

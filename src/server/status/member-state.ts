@@ -62,6 +62,8 @@ export function listenerPosition({ position, ownPosition = position }: NonNullab
 
 /** Problems that concern the reporting node itself, and not the whole cluster, when their `member` is null. */
 const ownProblems: readonly ProblemName[] = [
+  'file-lost',
+  'file-put-back',
   'disk-full',
   'disk-stalled',
   'disk-nearly-full',

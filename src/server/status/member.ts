@@ -30,11 +30,28 @@ export const FoundCluster = Type.Object({
 })
 export type FoundCluster = View<typeof FoundCluster>
 
+const LostFile = Type.Object(
+  {
+    path: Type.String(),
+    cause: Type.String({
+      description:
+        '`destroyed`: its content is gone. `not-copied`: the node has its content, but cannot copy it back yet',
+    }),
+  },
+  { description: 'Another program has deleted or shortened this file. The node completes no writes' },
+)
+
 export const DiskStatus = Type.Object({
   isStalled: Type.Boolean({ description: 'A write takes longer than an election timeout' }),
   isFull: Type.Boolean({ description: 'A leader accepts no new keys, jobs or commands until there is free space' }),
   syncMs: nullable(Type.Number(), 'Mean time to make a write durable, in the last seconds; null after too few writes'),
   room: nullable(Type.Object({ freeBytes: Type.Number(), totalBytes: Type.Number() })),
+  lostFile: Type.Optional(LostFile),
+  putBackFile: Type.Optional(
+    Type.String({
+      description: 'The last file that another program has deleted within a day, and the node has put back',
+    }),
+  ),
 })
 export type DiskStatus = View<typeof DiskStatus>
 export type DiskRoom = NonNullable<DiskStatus['room']>

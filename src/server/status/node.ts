@@ -104,7 +104,7 @@ export const StatusSchema = Type.Object(
     uptimeMs: Type.Number(),
     acceptsWrites: Type.Boolean({
       description:
-        'Whether writes through this node succeed: it is a member, and no problem but `history-forked`, `store-full`, `stores-differ`, `instances-differ` and those of its listener is critical',
+        'Whether writes through this node succeed: it is a member, and no problem but `history-forked`, `file-lost`, `store-full`, `stores-differ`, `instances-differ` and those of its listener is critical',
     }),
     diagnosis: Type.String({ description: 'The worst problem and what to do about it, or that all is well' }),
     problems: Type.Array(ShownProblem, { description: 'Everything that is wrong now, the worst first' }),

@@ -6,11 +6,13 @@ import type { StatusSchema } from './node.ts'
 
 /**
  * Problems that do not stop writes, even when they are critical. A full store still accepts deletes and commands. Each
- * side of a forked log works if it has a leader, and commands commit without a listener. These problems leave
- * `acceptsWrites` true, so that `status --wait` can succeed between the restarts that fix them.
+ * side of a forked log works if it has a leader, and commands commit without a listener. A lost file stops
+ * writes only together with a critical `disk-stalled`. These problems leave `acceptsWrites` true, so that `status
+ * --wait` can succeed between the restarts that fix them.
  */
 export const allowWrites: readonly ProblemName[] = [
   'history-forked',
+  'file-lost',
   'store-full',
   'stores-differ',
   'instances-differ',

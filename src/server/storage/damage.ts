@@ -7,6 +7,10 @@ import { isDiskFull } from './disk/disk.ts'
 const usualRemedy =
   'Restore the file from a copy of the same moment, or run `raft-sidecar reset` and let this node join again as a new member.'
 
+export const shortLogRemedy =
+  'If the other members accept writes, run `raft-sidecar reset`, and let this node join again. ' +
+  'Restore a backup, or give up these entries with `raft-sidecar recover`, only if no other member has the data.'
+
 /** Durable bytes are not what was written, or a file does not belong where it is. */
 export class DamageError extends FatalError {
   readonly path: string
@@ -23,6 +27,11 @@ export class DamageError extends FatalError {
     this.offset = offset
     this.problem = problem
     this.remedy = remedy
+  }
+
+  /** Whether the remedy may set this node's data aside. */
+  get advisesReset(): boolean {
+    return this.remedy === usualRemedy || this.remedy === shortLogRemedy
   }
 }
 

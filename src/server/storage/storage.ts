@@ -7,6 +7,7 @@ import { type FatalError, StorageFullError } from '../base/errors.ts'
 import type {
   CommitState,
   DiskRoom,
+  FileAccidents,
   IncomingSnapshot,
   KeptCommands,
   PastRange,
@@ -23,11 +24,13 @@ import { CommitSaver } from './commit-saver.ts'
 import { diskFailure } from './damage.ts'
 import type { DirectoryOptions, OpenedDirectory } from './directory/open-directory.ts'
 import { holdsNothing, openDirectory } from './directory/open-directory.ts'
+import { withNewestSnapshot } from './directory/refused-start.ts'
 import { type Disk, isDiskFull } from './disk/disk.ts'
 import { serialDisk } from './disk/serial-disk.ts'
 import { Space } from './disk/space.ts'
 import { eraseFiles } from './erasure.ts'
 import { Group } from './group.ts'
+import type { FileGuard } from './guard/file-guard.ts'
 import { Log, maxBatchBytes } from './log/log.ts'
 import { PastKeeper } from './log/past-keeper.ts'
 import { readPastEntries } from './log/past-reader.ts'
@@ -49,6 +52,8 @@ export interface StorageOptions extends DirectoryOptions {
   readonly onTornTail?: (tail: TornTail) => void
   /** The disk is full, or has space again. Called at each change of `isFull`, but not for its first value. */
   readonly onSpace?: (isFull: boolean) => void
+  /** Guards the files against other programs. `disk` must be the guard's own. */
+  readonly guard?: FileGuard
   /** The disk failed, perhaps while no save waited for it. The process must stop. Called once. */
   readonly onFailure?: (error: FatalError) => void
 }
@@ -73,7 +78,7 @@ const writesBeforeSecondCopy = 10
  * node's, `ioError` when the disk fails.
  */
 export async function openStorage(options: StorageOptions): Promise<DurableStorage> {
-  const { disk, directory, segmentBytes } = options
+  const { disk, directory, segmentBytes, guard } = options
   try {
     const opened = await openDirectory(options).catch((error: unknown) => openWithoutPast(options, error))
     const tornTail = tornTailOf(directory, opened.scanned.torn)
@@ -82,7 +87,7 @@ export async function openStorage(options: StorageOptions): Promise<DurableStora
     const failed = (error: unknown) => failures.report(error)
     let giveWay = () => {}
     const background = serialDisk(disk, (error) => isDiskFull(error) && giveWay())
-    const reading = serialDisk(disk)
+    const reading = guard?.withoutShortReads(serialDisk(disk)) ?? serialDisk(disk)
     const past = new PastKeeper(
       { disk: background, directory, identity: opened.logIdentity, maxBytes: options.pastBytes ?? 0 },
       opened.names,
@@ -105,7 +110,16 @@ export async function openStorage(options: StorageOptions): Promise<DurableStora
     )
     const { cluster } = opened.metafile.content.identity
     const snapshots = new SnapshotStore(
-      { disk, background, reading, directory, cluster, space, failed },
+      {
+        disk,
+        background,
+        reading,
+        directory,
+        cluster,
+        space,
+        failed,
+        isDestroyed: (path) => guard?.isDestroyed(path) === true,
+      },
       opened.snapshots,
     )
     if (opened.isLogSuperseded) {
@@ -114,11 +128,12 @@ export async function openStorage(options: StorageOptions): Promise<DurableStora
     }
     const storage = new DurableStorage(options, opened, { background, space, past, log, snapshots })
     failures.report = (error) => storage.fail(error)
+    if (guard) await guard.start()
     log.start()
     space.start()
     return storage
   } catch (error) {
-    throw diskFailure(`open the data directory ${directory}`, error)
+    throw diskFailure(`open the data directory ${directory}`, await withNewestSnapshot(error, disk, directory))
   }
 }
 
@@ -235,6 +250,14 @@ export class DurableStorage implements Storage {
     return this.#space.isFull
   }
 
+  get accidents(): FileAccidents | null {
+    return this.#options.guard ?? null
+  }
+
+  get isNewestSnapshotDestroyed(): boolean {
+    return this.#snapshots.isNewestDestroyed
+  }
+
   /** Returns the free space and the size of the disk. */
   room(): Promise<DiskRoom> {
     return this.background.room(this.#options.directory)
@@ -307,7 +330,9 @@ export class DurableStorage implements Storage {
 
   read(from: number, through: number, maxBytes: number): Promise<readonly Entry[]> {
     return this.#log.read(from, through, maxBytes).catch((error: unknown) => {
-      throw diskFailure(`read entries ${from} to ${through}`, error)
+      const failure = diskFailure(`read entries ${from} to ${through}`, error)
+      if (this.#options.guard) return this.#options.guard.hangIfLost(failure)
+      throw failure
     })
   }
 
@@ -399,7 +424,8 @@ export class DurableStorage implements Storage {
    * for a torn write. Saves that wait for disk space are rejected.
    */
   close(): Promise<void> {
-    this.#closing ??= this.#close()
+    const { guard } = this.#options
+    this.#closing ??= guard ? this.#closeGuarded(guard) : this.#close()
     return this.#closing
   }
 
@@ -550,6 +576,16 @@ export class DurableStorage implements Storage {
     await this.#metafile.endRun(state, this.#lastWritten).catch((error: unknown) => {
       if (!isDiskFull(error)) this.fail(error)
     })
+  }
+
+  /** Puts deleted files back before they are closed. Once a file is lost, no write ends, so nothing is waited for. */
+  async #closeGuarded(guard: FileGuard): Promise<void> {
+    try {
+      await Promise.race([this.#close(), guard.untilLost()])
+      await guard.checkAll()
+    } finally {
+      await guard.close()
+    }
   }
 
   /** Waits for the work in progress, records an orderly stop unless the storage has failed, and closes all files. */

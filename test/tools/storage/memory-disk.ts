@@ -4,7 +4,7 @@
 
 import type { HeldFile } from '../../../src/server/base/large-files.ts'
 import type { DiskRoom } from '../../../src/server/node/ports.ts'
-import type { Disk, DiskFile, OpenMode } from '../../../src/server/storage/disk/disk.ts'
+import type { OpenMode, WatchedDisk, WatchedFile } from '../../../src/server/storage/disk/disk.ts'
 import { FileContent } from '../../sim/world/file-content.ts'
 import { Inode } from '../../sim/world/inode.ts'
 
@@ -65,7 +65,7 @@ export class MemoryDisk {
   #halted = false
 
   /** The disk for a process that starts now. */
-  mount(): Disk {
+  mount(): WatchedDisk {
     return new Mount(this, this.#boot)
   }
 
@@ -164,6 +164,12 @@ export class MemoryDisk {
     this.#directories.get(directory)?.durable.delete(name)
   }
 
+  /** Shortens a file, without an operation of a process. */
+  shorten(path: string, sizeBytes: number): void {
+    const [directory, name] = split(path)
+    this.#directories.get(directory)?.live.get(name)?.shorten(sizeBytes)
+  }
+
   /** Flips one bit of a file, in the page cache and on the disk. */
   rot(path: string, offset: number, bit: number): void {
     const [directory, name] = split(path)
@@ -210,7 +216,7 @@ export class MemoryDisk {
   }
 }
 
-class Mount implements Disk {
+class Mount implements WatchedDisk {
   readonly #files = new WeakMap<Inode, MountedFile[]>()
   readonly #machine: MemoryDisk
   readonly #boot: number
@@ -230,7 +236,7 @@ class Mount implements Disk {
     return [...this.#machine.directory(directory).live.keys()].sort()
   }
 
-  async open(path: string, mode: OpenMode): Promise<DiskFile> {
+  async open(path: string, mode: OpenMode): Promise<WatchedFile> {
     await this.#wait('open', path)
     const [directory, name] = split(path)
     const names = this.#machine.directory(directory)
@@ -300,7 +306,7 @@ class Mount implements Disk {
   }
 }
 
-class MountedFile implements DiskFile {
+class MountedFile implements WatchedFile {
   readonly #machine: MemoryDisk
   readonly #boot: number
   readonly #path: string
@@ -323,6 +329,13 @@ class MountedFile implements DiskFile {
   async size(): Promise<number> {
     await this.#wait('size')
     return this.#inode.cache.size
+  }
+
+  async inspect(path: string): ReturnType<WatchedFile['inspect']> {
+    await this.#wait('size')
+    const [directory, name] = split(path)
+    const hasName = this.#machine.directory(directory).live.get(name) === this.#inode
+    return { sizeBytes: this.#inode.cache.size, hasName }
   }
 
   async read(into: Uint8Array, position: number): Promise<number> {

@@ -33,7 +33,15 @@ export class DiskWatch implements Duty {
   }
 
   get status(): DiskStatus {
-    return { isStalled: this.#isStalled, isFull: this.#isFull, syncMs: this.#syncMs, room: this.#room }
+    const { lost, putBack } = this.#core.options.storage.accidents ?? {}
+    return {
+      isStalled: this.#isStalled || Boolean(lost),
+      isFull: this.#isFull,
+      syncMs: this.#syncMs,
+      room: this.#room,
+      ...(lost && { lostFile: lost }),
+      ...(putBack && { putBackFile: putBack }),
+    }
   }
 
   saved(durationMs: number): void {

@@ -176,6 +176,7 @@ export class SnapshotTaker implements Duty {
   /** Returns the monotonic time at which the next snapshot may begin, or Infinity while none is due. */
   dueMs(): number {
     const { raft, store } = this.#core
+    if (this.#hasLostFile) return never
     if (raft.log.durableIndex < Math.max(store.erasureIndex, this.#requiredIndex)) return never
     if (this.#taking === null && this.#requiredIndex > this.#newestIndex && this.#requiredIndex <= store.appliedIndex)
       return this.#problem === null ? this.#startedMs : Math.max(this.#restUntilMs, this.#startedMs + retryErasureMs)
@@ -241,10 +242,14 @@ export class SnapshotTaker implements Duty {
   /** Takes a snapshot of everything that the store has applied now. Rejects with SnapshotError. */
   async take({ isBackup = false } = {}): Promise<SnapshotFile> {
     const wanted = this.#core.store.appliedIndex
+    const { accidents } = this.#core.options.storage
+    // The newest snapshot may have been shortened since its last check.
+    if (accidents) await accidents.checkAll()
     for (let polls = 0; ; ) {
       this.#mustGoOn()
-      const { newestSnapshot } = this.#core.options.storage
-      if (newestSnapshot !== null && newestSnapshot.lastIncluded.index >= wanted) return newestSnapshot
+      const { newestSnapshot, isNewestSnapshotDestroyed } = this.#core.options.storage
+      if (newestSnapshot !== null && newestSnapshot.lastIncluded.index >= wanted && !isNewestSnapshotDestroyed)
+        return newestSnapshot
       // Wait for the snapshot in progress, and then check again: that snapshot may end before the wanted index.
       if (this.#taking !== null) await this.#taking.catch(() => {})
       else if (this.#unsaved !== null && this.#mayWaitForSync(polls++)) await this.#pause()
@@ -284,6 +289,7 @@ export class SnapshotTaker implements Duty {
   /** Names what must still be saved before a snapshot may begin. Null when nothing is missing. */
   get #unsaved(): string | null {
     const { log, durableTerm, currentTerm } = this.#core.raft
+    if (this.#hasLostFile) return null
     // Wait until the current term is durable, because its leader may have replaced entries that this node had
     // acknowledged. After a crash, this node would otherwise report the older term with a log that ends at the
     // snapshot. Other nodes would conclude that it has lost data.
@@ -297,7 +303,15 @@ export class SnapshotTaker implements Duty {
    * crash, the node discards a log whose durable part ends before the snapshot.
    */
   #wouldReplaceLog(index: number): boolean {
-    return this.#core.raft.log.durableIndex < index && this.neededFrom <= index
+    return this.#core.raft.log.durableIndex < index && this.neededFrom <= index && !this.#hasLostFile
+  }
+
+  /**
+   * Whether no save completes, because a file is lost. The memory of this node may then be the last copy, so a
+   * requested snapshot does not wait for the log. No other snapshot is taken, because that would remove more files.
+   */
+  get #hasLostFile(): boolean {
+    return Boolean(this.#core.options.storage.accidents?.lost)
   }
 
   /** Whether to keep polling for the log's disk sync: not after `maxSyncPolls` polls, and not on a full disk. */
@@ -375,7 +389,7 @@ export class SnapshotTaker implements Duty {
       const metadata = this.#describe(appliedIndex)
       if (cause === 'due' && this.#wouldReplaceLog(appliedIndex)) throw refusal(appliedIndex, entryUnsaved)
       const { inputs } = this.#reusable
-      const file = await this.#write(metadata, cause === 'backup' ? this.#reusable.take() : null)
+      const file = await this.#write(metadata, cause === 'backup' && !this.#hasLostFile ? this.#reusable.take() : null)
       this.#reusable.taken(file, inputs)
       const durationMs = clock.monotonicMs() - this.#startedMs
       this.#restUntilMs = clock.monotonicMs() + this.#restMs(durationMs)
@@ -449,7 +463,8 @@ export class SnapshotTaker implements Duty {
       await this.#pause()
     }
     if (!options.listener && store.listeners.members.length === 0) return
-    while (raft.log.durableIndex < lastIncluded.index && !options.storage.isFull) await this.#pause()
+    while (raft.log.durableIndex < lastIncluded.index && !options.storage.isFull && !this.#hasLostFile)
+      await this.#pause()
   }
 
   /** Waits for the application's state, and yields its bytes for a snapshot. */

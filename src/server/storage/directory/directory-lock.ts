@@ -120,6 +120,16 @@ export async function holderOf(directory: string): Promise<number | null> {
   return (await livingOwner(directory, highest))?.pid ?? null
 }
 
+/** Whether the lock of this process still exists, and no other process has claimed the directory since. Only reads. */
+export async function isStillOwner(directory: string): Promise<boolean> {
+  if (!fs.existsSync(lockPathIn(directory))) return false
+  const highest = (await ownerNumbers(directory)).at(-1)
+  // A script that deletes files may have deleted the owner's file too.
+  if (highest === undefined) return true
+  const text = await readFile(join(directory, `owner-${highest}`), 'utf8')
+  return text === '' || text === JSON.stringify(await describeSelf())
+}
+
 interface Claim {
   readonly path: string
   readonly owner: LockOwner

@@ -3,7 +3,7 @@
 // directory.
 
 import type { EntryId } from '../../raft/entry.ts'
-import { damaged, misplaced } from '../damage.ts'
+import { damaged, misplaced, shortLogRemedy } from '../damage.ts'
 import type { ReadOnlyDisk } from '../disk/disk.ts'
 import type { ScannedLog } from '../log/recover-log.ts'
 import { findLog, isLogUnused, readLog } from '../log/recover-log.ts'
@@ -104,8 +104,7 @@ export function refuseShortLog(directory: string, { missing, scanned }: JudgedDi
     `${directory}/${segmentName(segment)}`,
     offset,
     `The log ends too early: the entries ${missing.from} to ${missing.through} were on this disk, and are missing.`,
-    'If the other members accept writes, run `raft-sidecar reset`, and let this node join again. ' +
-      'Restore a backup, or give up these entries with `raft-sidecar recover`, only if no other member has the data.',
+    shortLogRemedy,
   )
 }
 

@@ -16,6 +16,7 @@ import type { Disk } from '../disk/disk.ts'
 import { createDurably, isDiskFull, temporaryEnding, withFile } from '../disk/disk.ts'
 import { isErasureMark } from '../erasure.ts'
 import { foundingDigest } from '../founding-digest.ts'
+import { copyEnding } from '../guard/guarded-file.ts'
 import { settleLog } from '../log/recover-log.ts'
 import type { LogIdentity } from '../log/segment.ts'
 import { encodeSegmentHeader, logIdentity, segmentName, segmentNumber } from '../log/segment.ts'
@@ -240,6 +241,7 @@ export function isRemains(name: string): boolean {
     segmentNumber(finished) !== null ||
     snapshotId(finished) !== null ||
     isErasureMark(name) ||
+    name.endsWith(copyEnding) ||
     isIncomingName(name)
   )
 }

@@ -46,6 +46,16 @@ export interface DiskFile {
   close(): Promise<void>
 }
 
+/** A disk on which the node can notice what other programs do to its files (guard/file-guard.ts). */
+export interface WatchedDisk extends Disk {
+  open(path: string, mode: OpenMode): Promise<WatchedFile>
+}
+
+export interface WatchedFile extends DiskFile {
+  /** The size of this open file, and whether `path` leads to it. */
+  inspect(path: string): Promise<{ readonly sizeBytes: number; readonly hasName: boolean }>
+}
+
 /** A disk that the code can only read. */
 export interface ReadOnlyDisk {
   list(directory: string): Promise<string[]>

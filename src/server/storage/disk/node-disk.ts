@@ -2,6 +2,7 @@
 // descriptors and callbacks, because every append needs a sync, and a sync through FileHandle costs more.
 
 import {
+  type BigIntStats,
   chown,
   close,
   fdatasync,
@@ -22,7 +23,7 @@ import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { hasCode } from '../../base/errors.ts'
 import { blockBytes } from './block-size.ts'
-import type { Disk, DiskFile, OpenMode } from './disk.ts'
+import { type OpenMode, unlessMissing, type WatchedDisk, type WatchedFile } from './disk.ts'
 import { isFinderFile } from './finder-files.ts'
 import { holdDuring } from './held-file.ts'
 
@@ -42,10 +43,11 @@ const makeDirectory = promisify(mkdir)
 const syncAll = promisify(fsync)
 const syncData = promisify(fdatasync)
 const statFile = promisify(fstat)
+const statName = promisify(stat)
 const readSome = promisify(read)
 const writeSome = promisify(write)
 
-export const nodeDisk: Disk = {
+export const nodeDisk: WatchedDisk = {
   async makeDirectory(path) {
     const wanted = resolve(path)
     if (await makeWithParents(wanted)) return
@@ -76,7 +78,7 @@ export const nodeDisk: Disk = {
  */
 export async function giveToOwner(directory: string): Promise<void> {
   if (process.getuid?.() !== 0) return
-  const { uid, gid } = await promisify(stat)(directory)
+  const { uid, gid } = await statName(directory)
   for (const name of await nodeDisk.list(directory)) await promisify(chown)(`${directory}/${name}`, uid, gid)
 }
 
@@ -134,6 +136,10 @@ async function openFile(path: string, flags: string, mode?: number): Promise<num
   }
 }
 
+function identityOf({ dev, ino }: BigIntStats): string {
+  return `${dev}:${ino}`
+}
+
 /** Error for a write that wrote nothing and did not say why. */
 function wroteNothing(done: number, bytes: number): Error {
   return Object.assign(new Error(`ENOSPC: wrote ${done} of ${bytes} bytes, then the disk took no more`), {
@@ -144,8 +150,10 @@ function wroteNothing(done: number, bytes: number): Error {
 // An open file on the real disk. After a short write, the rest is written again, which reveals the error if there is
 // one. EINTR and EAGAIN are treated as fatal: the kernel returns neither for regular files on a local disk. On a
 // network disk, libuv already repeats interrupted operations.
-class NodeFile implements DiskFile {
+class NodeFile implements WatchedFile {
   readonly #descriptor: number
+  /** Device and inode at the last `fstat`. While the name still has them, one system call suffices for `inspect`. */
+  #identity = ''
 
   constructor(descriptor: number) {
     this.#descriptor = descriptor
@@ -153,6 +161,14 @@ class NodeFile implements DiskFile {
 
   async size(): Promise<number> {
     return (await statFile(this.#descriptor)).size
+  }
+
+  async inspect(path: string): ReturnType<WatchedFile['inspect']> {
+    const named = await statName(path, { bigint: true }).catch(unlessMissing)
+    if (named && identityOf(named) === this.#identity) return { sizeBytes: Number(named.size), hasName: true }
+    const own = await statFile(this.#descriptor, { bigint: true })
+    this.#identity = identityOf(own)
+    return { sizeBytes: Number(own.size), hasName: named !== undefined && identityOf(named) === this.#identity }
   }
 
   async read(into: Uint8Array, position: number): Promise<number> {

@@ -30,6 +30,8 @@ export interface SnapshotStoreOptions extends IncomingOptions {
   /** A second handle of the same disk, for reading stored snapshots. */
   readonly reading: Disk
   readonly directory: string
+  /** Whether another program has shortened this file. */
+  readonly isDestroyed?: (path: string) => boolean
 }
 
 interface Held {
@@ -82,6 +84,10 @@ export class SnapshotStore {
 
   get newest(): SnapshotFile | null {
     return this.#newest?.file ?? null
+  }
+
+  get isNewestDestroyed(): boolean {
+    return this.#newest !== null && this.#options.isDestroyed?.(this.#path(this.#newest.file.lastIncluded)) === true
   }
 
   get hasApplicationState(): boolean {
@@ -311,7 +317,8 @@ export class SnapshotStore {
     const naming = this.#naming.then(async () => {
       const { directory, failed } = this.#options
       const { lastIncluded } = verified.file
-      if (this.#stored.some((one) => one.index === lastIncluded.index)) {
+      const isStored = this.#stored.some((one) => one.index === lastIncluded.index)
+      if (isStored && !this.#options.isDestroyed?.(this.#path(lastIncluded))) {
         // Snapshots through the same entry hold the same state (State Machine Safety, §5.4.3), so the existing one is
         // kept.
         await this.#options.space.discard(temporary)
@@ -322,8 +329,8 @@ export class SnapshotStore {
       await disk.syncDirectory(directory).catch((error: unknown) => {
         throw failed(error)
       })
-      this.#stored = [...this.#stored, lastIncluded].sort((a, b) => a.index - b.index)
-      if (this.#stored.at(-1) === lastIncluded) this.#newest = verified
+      if (!isStored) this.#stored = [...this.#stored, lastIncluded].sort((a, b) => a.index - b.index)
+      if (this.#stored.at(-1)?.index === lastIncluded.index) this.#newest = verified
       this.#prune()
     })
     this.#naming = naming.catch(() => {})

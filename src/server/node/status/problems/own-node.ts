@@ -3,6 +3,7 @@
 import type { DiskStatus, NodeStatus } from '../../contract.ts'
 import { isNearlyFull } from '../../disk/disk-watch.ts'
 import { critical, type FoundProblem, list, plural, sentence, startIfStopped, warning } from '../../shared/problem.ts'
+import { accidentProblems } from './lost-files.ts'
 
 /** A disk counts as slow when a durable write takes longer than this. Even an old disk needs only about 20 ms. */
 const maxSyncMs = 100
@@ -22,15 +23,19 @@ export function diskProblems(
   status: NodeStatus,
 ): readonly FoundProblem[] {
   const { isFull, isStalled, syncMs, room } = disk
-  const serious = (name: 'disk-full' | 'disk-stalled', what: string, next: string): FoundProblem => {
+  const serious = (name: 'disk-full' | 'disk-stalled', what: string, next: string | null): FoundProblem => {
     if (isNeeded) return critical(name, what, next, ['storage'])
     return warning(name, othersWrite(status) ? `${what} Writes succeed, because another node leads.` : what, next, [
       'storage',
     ])
   }
+  const accidents = accidentProblems(id, disk, status)
+  if (disk.lostFile !== undefined)
+    return [...accidents, serious('disk-stalled', `${id} completes no writes, because it has lost a file.`, null)]
   if (isFull) {
     const next = `Free some space, and the node continues automatically. ${whereToFree}`
     return [
+      ...accidents,
       serious(
         'disk-full',
         `The disk of ${id} is full${isNeeded ? ', so it accepts no new keys, jobs or commands' : ''}.`,
@@ -38,7 +43,7 @@ export function diskProblems(
       ),
     ]
   }
-  const problems: FoundProblem[] = []
+  const problems = [...accidents]
   if (isStalled) {
     const next = 'To see its errors, run `journalctl -k -n 20`.'
     problems.push(serious('disk-stalled', `The disk of ${id} does not complete its writes.`, next))
