@@ -20,6 +20,7 @@ import { slotStates } from '../small-files/slot-file.ts'
 import { snapshotsIn, verifyNamed } from '../snapshots/recover-snapshots.ts'
 import { SnapshotFileError, snapshotName } from '../snapshots/snapshot-file.ts'
 import { judgeDirectory, type Reading, refuseShortLog } from './judge-directory.ts'
+import { withNewestSnapshot } from './refused-start.ts'
 
 export interface Inspection {
   readonly metafile: InspectedMetafile | null
@@ -105,7 +106,7 @@ async function inspect(disk: ReadOnlyDisk, directory: string): Promise<Inspectio
     else verdict = tail === null ? { kind: 'sound' } : { kind: 'torn', tail }
   } catch (error) {
     if (!(error instanceof DamageError)) throw error
-    verdict = { kind: 'damaged', damage: error }
+    verdict = { kind: 'damaged', damage: await withNewestSnapshot(error, disk, directory) }
   }
   const { metafile, log } = reading
   const contents = log?.contents ?? null
