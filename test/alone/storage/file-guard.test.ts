@@ -3,6 +3,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FileGuard } from '../../../src/server/storage/guard/file-guard.ts'
+import {
+  listenerName,
+  openListenerFile,
+  readListenerPlace,
+} from '../../../src/server/storage/small-files/listener-file.ts'
 import { losesEverything, MemoryDisk, systemError } from '../../tools/storage/memory-disk.ts'
 import {
   acceptsStore,
@@ -120,6 +125,27 @@ for (const [accident, strike] of Object.entries(accidents))
       assert.equal(guard.putBack, null)
       await assertSurvivesPowerCut(disk, 14)
     })
+
+test('the small files that a start would refuse come back too', async () => {
+  const { disk, storage, pass, seen } = await filled()
+  const file = await openListenerFile(storage.background, directory)
+  await file.save({ ...file.load(), index: 7, position: 7 })
+  disk.put(`${directory}/${listenerName}`, Buffer.alloc(0))
+  await pass(2000)
+  assert.equal(seen.putBack.length, 1)
+  disk.failPower(losesEverything)
+  assert.equal((await readListenerPlace(disk.mount(), directory))?.position, 7)
+})
+
+test('a snapshot can be taken after a loss, although a side file is being saved', async () => {
+  const { disk, paths, storage, pass } = await filled()
+  const file = await openListenerFile(storage.background, directory)
+  disk.shorten(paths.openSegment, 0)
+  await pass(2000)
+  await file.save(file.load())
+  await storage.takeSnapshot(snapshotMetadata(12, 1), pieces('store'), pieces('last copy'))
+  assert.equal((await readSnapshot(storage))?.application, 'last copy')
+})
 
 test('one finding checks all files, and so does an orderly stop', async () => {
   for (const isStopped of [false, true]) {

@@ -88,14 +88,23 @@ export async function inspectDirectory({ disk, directory, isHeld }: InspectOptio
   }
 }
 
+async function judgeAsStart(disk: ReadOnlyDisk, directory: string, reading: Reading) {
+  try {
+    const judged = await judgeDirectory(disk, directory, reading)
+    if (judged !== null) refuseShortLog(directory, judged)
+    return judged
+  } catch (error) {
+    throw await withNewestSnapshot(error, disk, directory)
+  }
+}
+
 /** Does the work of `inspectDirectory`. Damage is reported in the result's `verdict`, and not thrown. */
 async function inspect(disk: ReadOnlyDisk, directory: string): Promise<Inspection> {
   const reading: Reading = { metafile: null, log: null }
   let isLogSuperseded = false
   let verdict: Verdict
   try {
-    const judged = await judgeDirectory(disk, directory, reading)
-    if (judged !== null) refuseShortLog(directory, judged)
+    const judged = await judgeAsStart(disk, directory, reading)
     // Check the other files that a start reads. The results file is left out, because the node can start without it.
     await checkKnownPeers(disk, directory)
     await readCursor(disk, directory)
@@ -106,7 +115,7 @@ async function inspect(disk: ReadOnlyDisk, directory: string): Promise<Inspectio
     else verdict = tail === null ? { kind: 'sound' } : { kind: 'torn', tail }
   } catch (error) {
     if (!(error instanceof DamageError)) throw error
-    verdict = { kind: 'damaged', damage: await withNewestSnapshot(error, disk, directory) }
+    verdict = { kind: 'damaged', damage: error }
   }
   const { metafile, log } = reading
   const contents = log?.contents ?? null

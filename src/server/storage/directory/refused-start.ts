@@ -7,11 +7,7 @@ import { snapshotsIn, verifyNamed } from '../snapshots/recover-snapshots.ts'
 import { snapshotName } from '../snapshots/snapshot-file.ts'
 
 /** Returns other errors unchanged, and also one whose remedy gives nothing up. */
-export async function withNewestSnapshot<Failure>(
-  error: Failure,
-  disk: ReadOnlyDisk,
-  directory: string,
-): Promise<Failure | DamageError> {
+export async function withNewestSnapshot(error: unknown, disk: ReadOnlyDisk, directory: string): Promise<unknown> {
   if (!(error instanceof DamageError) || !error.advisesReset) return error
   for (const id of (await snapshotsIn(disk, directory).catch(() => [])).reverse()) {
     const { metadata } = (await verifyNamed(disk, directory, null, id).catch(() => null)) ?? {}

@@ -1,6 +1,6 @@
-// Guards the files that a start needs against other programs: the segments, the snapshots and the metafile. The node
-// holds each of them open, so a file that a cleaning script deletes or replaces still exists, and is copied back.
-// Invariant: no sync completes while a file is known to be lost, or while a file with a writer is being copied.
+// Guards the files that a start needs against other programs: the segments, the snapshots, the metafile and a few side
+// files. The node holds them open, so a file that a cleaning script deletes or replaces still exists, and is copied
+// back. Invariant: no sync of the log or the metafile completes while a file is lost, or is copied while in use.
 //
 // A shortened file cannot be copied back. The node then acts as if its disk hung, and does not exit, because its memory
 // may be the last copy of the data. The node's own renames and removals pass through `disk`, and take turns with the
@@ -17,6 +17,9 @@ import {
   type WatchedDisk,
 } from '../disk/disk.ts'
 import { segmentNumber } from '../log/segment.ts'
+import { cursorName } from '../small-files/cursor.ts'
+import { knownPeersName } from '../small-files/known-peers.ts'
+import { listenerName } from '../small-files/listener-file.ts'
 import { metafileName } from '../small-files/metafile.ts'
 import { snapshotId } from '../snapshots/snapshot-file.ts'
 import { isIncomingName } from '../snapshots/snapshot-store.ts'
@@ -30,6 +33,9 @@ const warnMs = 24 * 60 * 60 * 1000
 const maxHeldSegments = 64
 /** A script that deletes files may also delete the incomplete copy. */
 const maxCopyAttempts = 5
+
+/** These hold no acknowledged write. But a start refuses each of them if it is empty, as after logrotate. */
+const sideFiles = [cursorName, listenerName, knownPeersName]
 
 export interface GuardOptions {
   readonly disk: WatchedDisk
@@ -165,7 +171,7 @@ export class FileGuard implements FileAccidents {
     if (entry.file === null && mode !== 'read') entry.file = await this.#openExisting(path)
     void this.#check(entry)
     if (entry.file === null) return await disk.open(path, mode)
-    return mode === 'read' ? entry.file.reader() : entry.file.writer(() => this.#barrier())
+    return mode === 'read' ? entry.file.reader() : entry.file.writer(() => this.#barrier(name))
   }
 
   async #rename(from: string, to: string): Promise<void> {
@@ -318,9 +324,12 @@ export class FileGuard implements FileAccidents {
     this.#changed()
   }
 
-  /** Returns what a sync must wait for, or null if it may begin. */
-  #barrier(): Promise<void> | null {
-    return this.#copies > 0 || this.#lost.size > 0 ? this.#nextChange() : null
+  /**
+   * Returns what a sync of this file must wait for, or null if it may begin. A side file does not wait for a lost file,
+   * because its sync would block the serial disk on which a backup is written.
+   */
+  #barrier(name: string): Promise<void> | null {
+    return this.#copies > 0 || (this.#lost.size > 0 && !sideFiles.includes(name)) ? this.#nextChange() : null
   }
 
   #nextChange(): Promise<void> {
@@ -349,7 +358,7 @@ export class FileGuard implements FileAccidents {
 }
 
 function isNeeded(name: string): boolean {
-  return name === metafileName || segmentNumber(name) !== null || snapshotId(name) !== null
+  return name === metafileName || sideFiles.includes(name) || segmentNumber(name) !== null || snapshotId(name) !== null
 }
 
 /** Whether a file with this name will get a needed name once it is complete. */
