@@ -28,7 +28,7 @@ import {
 
 const vote = { currentTerm: 1, votedFor: 'n1' }
 
-async function openGuarded(disk: MemoryDisk) {
+async function openGuarded(disk: MemoryDisk, options = {}) {
   const timers = { 2000: new ManualTime(), 30000: new ManualTime(), 86400000: new ManualTime() }
   const seen = { putBack: [] as string[], lost: [] as string[], isOwner: true, descriptors: 0 }
   const mount = disk.mount()
@@ -53,7 +53,7 @@ async function openGuarded(disk: MemoryDisk) {
     onPutBack: (path) => seen.putBack.push(path),
     onLost: (path) => seen.lost.push(path),
   })
-  const opened = await open(guard.disk, { guard })
+  const opened = await open(guard.disk, { guard, ...options })
   async function pass(ms: keyof typeof timers) {
     timers[ms].fire()
     await turns()
@@ -62,9 +62,9 @@ async function openGuarded(disk: MemoryDisk) {
 }
 
 /** Three segments with the entries 1 to 12, and a snapshot through entry 4. */
-async function filled() {
+async function filled(options = {}) {
   const disk = new MemoryDisk()
-  const kit = await openGuarded(disk)
+  const kit = await openGuarded(disk, options)
   for (const each of entries(1, 12, 1, 700)) await kit.save([each], each.index === 1 ? vote : null)
   await kit.storage.takeSnapshot(snapshotMetadata(4, 1), pieces('store'), pieces('state'))
   await kit.settle()
@@ -322,4 +322,73 @@ test('a node that refuses to start names its newest snapshot, that time, and `re
     )
     await assert.rejects(open(disk.mount()), wanted)
   }
+})
+
+test('a segment that the log has written to and left is checked as soon as an open one', async () => {
+  const { disk, paths, save, pass, seen } = await filled()
+  await pass(2000)
+  disk.take(paths.openSegment)
+  for (const each of entries(13, 18, 1, 700)) await save([each])
+  await pass(2000)
+  assert.deepEqual(seen.putBack, [paths.openSegment])
+  await assertSurvivesPowerCut(disk, 18)
+})
+
+test('a file that is opened while the node removes it does not come back', async () => {
+  const { disk, paths, guard, pass, seen } = await filled()
+  const removals = hold(disk, ({ kind }) => kind === 'remove')
+  const removed = guard.disk.remove(paths.oldSegment)
+  await runTurnsUntil(() => removals.held === 1)
+  await (await guard.disk.open(paths.oldSegment, 'read')).close()
+  removals.release()
+  await removed
+  await pass(30_000)
+  assert.deepEqual([seen.putBack, disk.files().has(paths.oldSegment)], [[], false])
+})
+
+test('saves continue when an operator moves a file back that could not be copied', async () => {
+  const { disk, paths, save, pass, guard, seen } = await filled()
+  const operator = disk.mount()
+  await operator.rename(paths.openSegment, `${paths.openSegment}.1`)
+  seen.isOwner = false
+  await pass(2000)
+  assert.equal(guard.lost?.cause, 'not-copied')
+  seen.isOwner = true
+  await operator.rename(`${paths.openSegment}.1`, paths.openSegment)
+  await pass(30_000)
+  assert.equal(guard.lost, null)
+  await save(entries(13, 13, 1))
+  await assertSurvivesPowerCut(disk, 13)
+})
+
+/** The first segment is compacted, and stays for `restore --until`. `first` is the segment after it. */
+async function withPastSegment() {
+  const kit = await filled({ pastBytes: 1_000_000 })
+  const keepPast = async () => {
+    kit.storage.keepPast({ isWanted: true, oldestMs: 0 })
+    await turns()
+  }
+  await keepPast()
+  await kit.storage.takeSnapshot(snapshotMetadata(8, 1), pieces('store'), pieces('state'))
+  kit.storage.compact({ index: 8, term: 1 })
+  await turns()
+  const [first] = [...kit.disk.files().keys()].filter((path) => path.endsWith('.segment')).sort()
+  assert.notEqual(first, kit.paths.oldSegment)
+  const readPast = () => kit.storage.readPast({ from: 1, through: 8, maxBytes: 100_000, termAt: () => 1 })
+  return { ...kit, first, keepPast, readPast }
+}
+
+test('a deleted segment does not cost the past segments before it', async () => {
+  const { disk, first, keepPast, readPast } = await withPastSegment()
+  disk.take(first)
+  await keepPast()
+  assert.deepEqual(ids(await readPast()), ids(entries(1, 8, 1)))
+})
+
+test('a shortened segment does not stop a node that keeps past segments', async () => {
+  const { disk, first, keepPast, readPast, failures, guard } = await withPastSegment()
+  disk.shorten(first, 0)
+  await keepPast()
+  assert.deepEqual([failures, guard.lost?.path], [[], first])
+  assert.deepEqual(ids(await readPast()), ids(entries(1, 5, 1)))
 })

@@ -78,6 +78,7 @@ export class FileGuard implements FileAccidents {
     const { disk } = options
     this.disk = {
       ...disk,
+      list: (directory) => this.#list(directory),
       open: (path, mode) => this.#open(path, mode),
       rename: (from, to) => this.#rename(from, to),
       remove: async (path) => void (await this.#remove(path, () => disk.remove(path))),
@@ -105,9 +106,7 @@ export class FileGuard implements FileAccidents {
       if (isNeeded(name) && !this.#entries.has(path)) await this.#hold(path)
     }
     this.#state = 'guarding'
-    this.#repeat('written', checkWrittenMs, () =>
-      this.#checkEach(({ file, loss }) => !loss && file?.hasWriter === true),
-    )
+    this.#repeat('written', checkWrittenMs, () => this.#checkEach(({ file, loss }) => !loss && file?.isActive === true))
     this.#repeat('all', checkAllMs, () => this.checkAll())
   }
 
@@ -154,12 +153,21 @@ export class FileGuard implements FileAccidents {
     for (const entry of [...this.#entries.values()]) await this.#inTurn(entry, () => this.#forget(entry))
   }
 
+  /** Includes the files that will come back. Otherwise the past segments before a deleted one would seem useless. */
+  async #list(directory: string): Promise<string[]> {
+    const names = await this.#options.disk.list(directory)
+    if (directory !== this.#options.directory) return names
+    const held = [...this.#entries.keys()].map((path) => this.#nameOf(path)).filter(isNeeded)
+    return [...new Set([...names, ...held])].sort()
+  }
+
   async #open(path: string, mode: OpenMode): Promise<DiskFile> {
     const { disk } = this.#options
     const name = this.#nameOf(path)
     const isNew = mode === 'create' && isIncomplete(name)
-    if (this.#state === 'closed' || !(isNew || isNeeded(name) || this.#entries.has(path)))
-      return await disk.open(path, mode)
+    // After the start, a needed name without an entry is being removed. Holding that file would bring it back.
+    const isHeld = this.#entries.has(path) || (this.#state === 'opening' && isNeeded(name))
+    if (this.#state === 'closed' || !(isNew || isHeld)) return await disk.open(path, mode)
     if (isNew) {
       await this.#remove(path, async () => {})
       // A new file is held before it gets its name, because it may lose either name at any time.
@@ -271,7 +279,8 @@ export class FileGuard implements FileAccidents {
     const wasLost = entry.loss !== null
     // A check that fails proves nothing. If the disk is broken, the next write finds out.
     const finding = await this.#look(entry).catch(() => 'in place')
-    if (finding === 'in place') return
+    // An operator may have moved a lost file back. It is copied all the same, because that name may not be durable.
+    if (finding === 'in place' && !wasLost) return
     if (finding === 'shortened' || entry.file === null) this.#setLoss(entry, 'destroyed', 'It cannot be copied back')
     else await this.#putBack(entry, entry.file)
     // A script rarely hits only one file.

@@ -72,6 +72,11 @@ export class GuardedFile {
     return this.#writers > 0
   }
 
+  /** Whether the node writes to the file, or has done so since the last `look`. */
+  get isActive(): boolean {
+    return this.hasWriter || this.#isWrittenSinceLook
+  }
+
   /** Says what has become of the file that should be at `path`. */
   async look(path: string): Promise<'in place' | 'nameless' | 'shortened'> {
     const [wantedBytes, isWritten] = [this.#sizeBytes, this.#isWrittenSinceLook]

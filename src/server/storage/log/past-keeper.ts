@@ -4,6 +4,7 @@
 import type { PastRule } from '../../node/ports.ts'
 import { type Disk, isDiskFull, type ReadOnlyDisk, unlessMissing, withFile } from '../disk/disk.ts'
 import type { DropReason } from '../disk/space.ts'
+import { ShortenedError } from '../guard/guarded-file.ts'
 import { findPast, isPastName, noRoomName, pastSegmentName } from './past-segments.ts'
 import { recordTimesAt } from './record.ts'
 import { batchHeaderAt, batchHeaderBytes, type LogIdentity, segmentHeaderBytes, segmentName } from './segment.ts'
@@ -242,7 +243,7 @@ export class PastKeeper {
   }
 }
 
-/** Reads a segment's size, and the index and time at which it begins. A missing file has size 0. */
+/** Reads a segment's size, and the index and time at which it begins. A missing or shortened file has size 0. */
 export function readSegmentHead(
   { disk, directory, identity }: Pick<PastOptions, 'directory' | 'identity'> & { readonly disk: ReadOnlyDisk },
   segment: number,
@@ -267,7 +268,7 @@ export function readSegmentHead(
     }
     return { sizeBytes, baseIndex, timestampMs: null }
   }).catch((error: unknown) => {
-    unlessMissing(error)
+    if (!(error instanceof ShortenedError)) unlessMissing(error)
     return { sizeBytes: 0, baseIndex: null, timestampMs: null }
   })
 }

@@ -5,6 +5,7 @@
 import type { PastRange } from '../../node/ports.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { unlessMissing, withFile } from '../disk/disk.ts'
+import { ShortenedError } from '../guard/guarded-file.ts'
 import { readSegmentHead } from './past-keeper.ts'
 import { withPast } from './past-segments.ts'
 import { decodeRecordAt, RecordError } from './record.ts'
@@ -32,7 +33,7 @@ export async function readPastEntries(given: Source, range: PastRange): Promise<
       if (!(await scan(source, segment, page))) break
   } catch (error) {
     // The node may delete a past segment at any time. Damage in one must not stop a node that does not need it.
-    if (!(error instanceof RecordError)) unlessMissing(error)
+    if (!(error instanceof RecordError || error instanceof ShortenedError)) unlessMissing(error)
   }
   return page.entries
 }
