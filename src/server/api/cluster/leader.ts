@@ -66,7 +66,8 @@ export function addTransfer(route: AddRoute, context: ApiContext): void {
       role: 'operator',
       tag: 'cluster',
       summary: 'Transfer leadership to another voter',
-      description: 'Only the leader accepts this request.',
+      description:
+        'Only the leader accepts this request. A voter that is behind first catches up, within the timeout, while writes go on.',
       query: WaitQuery,
       headers: ['raft-min-index'],
       body: { 'application/json': TransferRequest },

@@ -5,9 +5,13 @@ import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { LeaderView } from '../contract.ts'
 import type { CoreWith } from '../shared/core.ts'
+import { plural } from '../shared/problem.ts'
 import type { Events } from './events.ts'
 
-type Uses = CoreWith<'enqueue' | 'leader' | 'members' | 'state', 'clock'>
+type Uses = CoreWith<'enqueue' | 'leader' | 'members' | 'raft' | 'state', 'clock'>
+
+/** How often a transfer looks whether its voter has caught up. */
+const pollMs = 50
 
 /** `to` is a name, or null. Resolves with the new leader. Rejects with TransferError. */
 export async function transferLeadership(
@@ -32,10 +36,29 @@ export async function transferLeadership(
   }
   if (to === own) return before
   const other = waitForOther(core, events, before, timeoutMs)
-  core.enqueue({ type: 'transferLeadership', to: target?.id ?? usefulLeader.successor() })
+  let cancel = () => {}
+  // Writes pause until the voter has the whole log. So a voter that is far behind first catches up while they go on.
+  const begin = () => {
+    if (target !== undefined && lagOf(core, target.id) !== null) cancel = core.options.clock.after(pollMs, begin)
+    else core.enqueue({ type: 'transferLeadership', to: target?.id ?? usefulLeader.successor() })
+  }
+  begin()
   const next = await other
-  if (next === null) throw cannot('transfer-failed', `no other member took over within ${timeoutMs} ms`)
-  return next
+  cancel()
+  if (next !== null) return next
+  const lag = target === undefined ? null : lagOf(core, target.id)
+  throw cannot('transfer-failed', `no other member took over within ${timeoutMs} ms${lag === null ? '' : `. ${lag}`}`)
+}
+
+/** Says how far this voter is behind, as a sentence. Null if it keeps up, or if this node no longer leads. */
+function lagOf({ raft, state }: Uses, id: NodeId): string | null {
+  const progress = raft.role.name === 'leader' && state !== 'stopped' ? raft.role.progress.get(id) : undefined
+  if (progress === undefined || progress.hasCaughtUp || progress.matchIndex >= raft.commitIndex) return null
+  // A new leader assumes that a member has nothing until the member has answered it.
+  if (progress.matchIndex === 0) return `${nodeName(id)} has not confirmed any entry to this leader yet`
+  const lacks = `its log lacks ${plural(raft.log.lastIndex - progress.matchIndex, 'entry', 'entries')}`
+  if (progress.lost) return `${nodeName(id)} does not answer, and ${lacks}`
+  return `${nodeName(id)} has not caught up: ${lacks}. Try again later, or give a longer timeout`
 }
 
 /** Resolves with the next leader. Resolves with null when the time is over or the same leader is elected again. */
