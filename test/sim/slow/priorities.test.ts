@@ -75,6 +75,22 @@ test('a small machine that has won an election hands over within seconds, but le
     ])
   }))
 
+test('while two preferred voters wait, the status names the one that is due first', () =>
+  Scene.play(profileWith([1, 100, 2]), (scene) => {
+    const [small, highest] = scene.members as [Member, Member]
+    moveTo(scene, small)
+    pass(scene, 20_000)
+    highest.stop()
+    pass(scene, 10_000)
+    assert.deepEqual(
+      reasonsOn(small)?.map(({ id, reason }) => [id, /^it must wait/.test(reason)]),
+      [
+        ['n3', true],
+        ['n2', true],
+      ],
+    )
+  }))
+
 test('a leader that stops hands over to the highest priority', () =>
   Scene.play(profileWith([100, 0, 1, 2, 1]), (scene) => {
     const [first] = scene.members as [Member]

@@ -90,7 +90,9 @@ export class PreferredLeader implements Duty {
       const cause = setbacks > 1 ? `, after ${setbacks} short leaderships` : ''
       return `it must wait ${seconds < 120 ? `${seconds} s` : `${Math.ceil(seconds / 60)} min`}${cause}`
     }
-    return this.#preferred()
+    // The voter that is due first will lead next, and `status` has room for only one.
+    const dueInMs = (id: NodeId) => (this.#obstacleTo(id, nowMs) === null ? this.#waitMs(id, nowMs) : longestWaitMs + 1)
+    return sortedBy(this.#preferred(), (id) => [dueInMs(id)])
       .slice(0, maxPassedOver)
       .map((id) => ({ id: nodeName(id), reason: this.#obstacleTo(id, nowMs) ?? waiting(id) }))
   }
