@@ -72,6 +72,10 @@ function localFailure(error: unknown): readonly [exitCode: number, code: string,
   if (error instanceof FatalError) return [error.exitCode, errorCodesByExitCode[error.exitCode], error.message]
   if (error instanceof InvalidSnapshotError) return [exitCodes.dataError, error.code, error.message]
   if (error instanceof StorageFullError) return [exitCodes.ioError, error.code, error.message]
+  if (Object(error).syscall === 'uv_cwd') {
+    const message = 'Cannot use a relative path: the working directory no longer exists. Change to another one'
+    return [exitCodes.ioError, errorCodesByExitCode[exitCodes.ioError], message]
+  }
   const message = error instanceof Error ? `${error.name}: ${error.message}` : String(error)
   return [exitCodes.software, 'internal-error', `This is a bug in raft-sidecar: ${message}`]
 }

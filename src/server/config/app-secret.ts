@@ -6,17 +6,18 @@ import { credentialFile, instanceDirectory, readInstance } from './client-config
 import { type Environment, readEnvironment } from './environment.ts'
 import { SettingProblems } from './problems.ts'
 import { readSettings } from './validation.ts'
+import { workingDirectoryOfProcess } from './working-directory.ts'
 
 /** `instance` is a systemd service. Undefined when there is no secret. */
 export function findAppSecret(instance: string | undefined, directory = instanceDirectory): string | undefined {
-  if (instance === undefined) return secretIn(process.env, process.cwd())
+  if (instance === undefined) return secretIn(process.env, workingDirectoryOfProcess())
   const given = readInstance(instance, directory)
   const hasOwn = given.APP_SECRET || given.APP_SECRET_FILE
   return secretIn(hasOwn ? given : credentialFile('APP_SECRET', join(directory, `${instance}.app-secret`)), directory)
 }
 
 export function findAppHeaders(instance: string | undefined, directory = instanceDirectory): HeaderValues {
-  if (instance === undefined) return headersIn(process.env, process.cwd())
+  if (instance === undefined) return headersIn(process.env, workingDirectoryOfProcess())
   const given = readInstance(instance, directory)
   const hasOwn = given.APP_HEADERS || given.APP_HEADERS_FILE
   return headersIn(

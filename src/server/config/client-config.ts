@@ -10,6 +10,7 @@ import { SettingProblems } from './problems.ts'
 import { type SettingName, settings, wanted } from './settings.ts'
 import { readSettingsFile } from './settings-file.ts'
 import { readTokens, strongestToken } from './tokens.ts'
+import { workingDirectoryOfProcess } from './working-directory.ts'
 
 export interface ClientConfig {
   /** http://host:port, or unix:/path. */
@@ -25,7 +26,10 @@ export interface ClientConfig {
 const clientSettings = ['API_LISTEN', 'API_TOKEN', 'API_TOKENS_FILE'] as const
 
 /** Throws FatalError `configuration`, like loadConfig. */
-export function loadClientConfig(env: Environment = process.env, workingDirectory = process.cwd()): ClientConfig {
+export function loadClientConfig(
+  env: Environment = process.env,
+  workingDirectory = workingDirectoryOfProcess(),
+): ClientConfig {
   const problems = new SettingProblems()
   const variables = readEnvironment(env, workingDirectory, problems)
   const given = checkTexts(withSecrets(clientSettings, variables, workingDirectory, problems), problems)
