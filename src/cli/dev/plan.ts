@@ -52,8 +52,6 @@ export async function planPlaces(options: DevOptions, hasProgram: boolean, tempo
       : await appPortsOf(options, hasProgram, apiPorts)
   const hooksPorts = hooks === true && hasProgram ? await freePorts(nodes) : appPorts
   const peerPorts = data === undefined ? await freePorts(nodes) : await keptPeerPorts(resolve(data), nodes)
-  if (data !== undefined && nodes > 1)
-    await refuseTaken(peerPorts, `The nodes in ${data} need it: does another dev use that data?`)
   const members = peerPorts.map((peerPort, at) => `n${at + 1}=${host}:${peerPort}`).join(',')
   // It replaces the secret of a real installation, with which a copy would refuse these nodes.
   const drawn = (hooks ?? webhook) !== undefined && hasProgram ? `whsec_${randomBytes(24).toString('base64')}` : null

@@ -53,7 +53,7 @@ async function runSteps(t: TestContext, page: string): Promise<Terminal> {
   const directory = await mkdtemp(join(tmpdir(), 'raft-tutorial-'))
   await installInto(directory)
   // Ports are reserved only while the process that chose them runs. If the first `dev` chose them, another test could
-  // take them from the second one.
+  // take one just as the second `dev` starts.
   await keptPeerPorts(join(directory, '.raft'), 3)
   let terminal: Terminal | undefined
   t.after(async () => {

@@ -1,6 +1,7 @@
 // `raft-sidecar dev` as a developer runs it. Each test has its own directory, which is also its TMPDIR.
 
 import assert from 'node:assert/strict'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
@@ -8,7 +9,7 @@ import { createServer as createHttpServer } from 'node:http'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { project } from '../../../../scripts/build/compile.ts'
+import { project, sidecarProgram } from '../../../../scripts/build/compile.ts'
 import { freePorts } from '../../../../scripts/harness/ports.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { listenError } from '../../../../src/cli/dev/ports.ts'
@@ -66,6 +67,68 @@ test('dev keeps data between runs, and the command line finds it by RAFT_SIDECAR
   }
   const other = await desk.start([...dev, '--data', 'kept', '--nodes', '3']).ended
   assert.match(other.stderr, /it was made with --nodes 1\. Give that/)
+})
+
+test('dev keeps its data out of git, starts although kept ports are taken, and refuses data that is in use', async (t) => {
+  const desk = await openDesk(t)
+  const args = [...dev, '--nodes', '3', '--data', 'kept', '--json']
+  const first = desk.start(args)
+  await desk.clientAt(JSON.parse((await first.printed(/.*\n/))[0]).url).propose('before')
+  assert.match((await desk.start(args).ended).stderr, /the process \d+ uses it\. Stop the other dev/)
+  first.child.stdin.end()
+  await first.ended
+
+  const git = (...words: string[]) => execFileSync('git', words, { cwd: desk.directory, encoding: 'utf8' })
+  git('init', '--quiet')
+  assert.equal(git('ls-files', '--others', '--exclude-standard', 'kept'), '')
+
+  const { peerPorts } = JSON.parse(readFileSync(join(desk.directory, 'kept/raft-sidecar-dev.json'), 'utf8'))
+  for (const port of peerPorts.slice(1)) {
+    // Another test may have taken the port first, which serves as well.
+    const server = createServer((socket) => socket.destroy()).on('error', () => {})
+    t.after(() => server.close())
+    server.listen(port, '127.0.0.1')
+  }
+  const second = desk.start(args)
+  const { urls } = JSON.parse((await second.printed(/.*\n/))[0])
+  for (const url of urls) await desk.clientAt(url).propose('after', { timeoutMs: 60_000 })
+  const { stdout } = await desk.start(['commands', '--no-follow', '--api', urls[2]]).ended
+  assert.deepEqual(stdout.match(/before|after/g), ['before', 'after', 'after', 'after'])
+})
+
+test("Yarn's Plug'n'Play unpacks the package, because a node cannot start from inside its zip file", () => {
+  assert.equal(JSON.parse(readFileSync(join(project, 'package.json'), 'utf8')).preferUnplugged, true)
+})
+
+test('in a deleted working directory, commands work, and a relative path is refused with the cause', async (t) => {
+  const desk = await openDesk(t)
+  const { url } = JSON.parse((await desk.start([...dev, '--json']).printed(/.*\n/))[0])
+  const runThere = (...words: string[]) =>
+    spawnSync(
+      'sh',
+      ['-c', 'mkdir gone && cd gone && rmdir ../gone && exec "$@"', 'sh', process.execPath, sidecarProgram, ...words],
+      {
+        cwd: desk.directory,
+        env: { PATH: process.env.PATH, RAFT_SIDECAR_URL: url },
+        encoding: 'utf8',
+      },
+    )
+  const backup = join(desk.directory, 'a.snapshot')
+  for (const words of [['status'], ['snapshot', backup], ['verify', backup]]) {
+    const { status, stderr } = runThere(...words)
+    assert.equal(status, 0, stderr)
+  }
+  for (const words of [
+    ['snapshot', 'b.snapshot'],
+    ['dev', '--port', '0', '--data', 'kept'],
+    ['cluster', 'status'],
+    ['log', 'check', 'data'],
+  ]) {
+    const { status, stderr } = runThere(...words)
+    assert.notEqual(status, 0)
+    assert.doesNotMatch(stderr, /This is a bug/)
+  }
+  assert.match(runThere('dev', '--port', '0', '--data', 'kept').stderr, /the working directory no longer exists/)
 })
 
 test('dev and RAFT_SIDECAR_URL refuse what cannot work, and say what to do', async (t) => {
