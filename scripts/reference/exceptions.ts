@@ -15,6 +15,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'Like a backup, an old copy of a disk brings erased data back. [Erase it](../operate/erasing.md) again.',
     'A node refuses to start from a damaged log. After an orderly stop, that includes every loss at the end of the log. But after a crash, it may mistake damaged writes of its last second for unfinished ones, and cut them off. It does not notice if those writes are gone without a trace. For a sole voter, this risk ends about a tenth of a second after its last write.',
     'A node saves each vote twice, the second time when its disk is idle. Damage between those two writes can lose the vote.',
+    'A node holds only its newest 64 log segments open. If another program deletes an older one, the node notices that, but cannot put it back.',
     'A node exits when its disk fails, and may need free space to start.',
     'The log can outgrow its limit while a snapshot is impossible or postponed, or while a listener lacks a command.',
   ],
@@ -36,6 +37,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
   Listeners: [
     "A listener can miss commands before its first delivery, while its node is not a member, and after a restore or a recovery. The same holds when its node's disk is nearly full, is damaged or goes back. It can also miss commands if its node catches up from a node with such a gap in its log.",
     'A listener is told of a gap only together with the next command. In a quiet cluster, it can lack commands without knowing. `APP_WEBHOOK_PROBE` lifts this limit.',
+    'A probe cannot tell that an empty database lacks commands from before release 0.7 that have left the log. Barriers then pass.',
     "A read after `GET /v1/barrier?wait=delivered` is linearizable only if the listener saves its position, and the reader finds at least the barrier's position in the database.",
     'A `skip` leaves the command in the databases that have it. `skip --strict` refuses then, but a node that was just killed may have forgotten a delivery.',
     'A node refuses a listener whose position belongs to another history. If the log has already passed that position, the node notices this only by comparing `positionTimestamp` with its own entry there.',
