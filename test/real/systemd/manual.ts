@@ -11,6 +11,7 @@ const pages = [
   'operate/backups.md',
   'operate/disasters.md',
   'operate/installing.md',
+  'operate/listener-databases.md',
   'operate/members.md',
   'operate/other-tools.md',
   'operate/security.md',

@@ -7,7 +7,7 @@ import { checkCertificates, checkExpiry } from './groups/certificates.ts'
 import { checkChosenFiles } from './groups/chosen-files.ts'
 import { checkDeployments } from './groups/deployments.ts'
 import { checkDisks } from './groups/disks.ts'
-import { checkEmergencies } from './groups/emergencies.ts'
+import { checkEmergencies, checkQuietFullDisk } from './groups/emergencies.ts'
 import { checkFaults } from './groups/faults.ts'
 import { checkLostMachines, checkLostMajority, checkRestores } from './groups/going-back.ts'
 import { checkHardened } from './groups/hardened.ts'
@@ -15,6 +15,7 @@ import { checkInstallerGoesBack, checkInstallerSecrets } from './groups/installe
 import { checkFailingSteps, checkInstall, checkSecondService, checkUpgrade } from './groups/installing.ts'
 import { interruptions } from './groups/interruptions.ts'
 import { checkSignedListener } from './groups/listener.ts'
+import { checkNewDump, checkOldDump, checkWrongWrite } from './groups/listener-databases.ts'
 import { checkCopies, checkEmptyDisks, checkLostData } from './groups/lost-data.ts'
 import { checkComingAndGoing, checkGrowing, checkReplacement } from './groups/members.ts'
 import { checkMistakes } from './groups/mistakes.ts'
@@ -39,6 +40,10 @@ const groups: Readonly<Record<string, Group>> = {
   'Rotate tokens and the secret': checkRotations,
   'A signed listener': checkSignedListener,
   Troubleshooting: checkEmergencies,
+  'Troubleshooting in a quiet cluster': checkQuietFullDisk,
+  'Listeners: undo a wrong write': checkWrongWrite,
+  'Listeners: a dump that is too old': checkOldDump,
+  'Listeners: a dump that is too new': checkNewDump,
   'Redirect to the leader': checkRedirects,
   'Use certificates': checkCertificates,
   'Expired certificates': checkExpiry,
