@@ -201,6 +201,7 @@ test('after an undo and a recovery, no barrier passes a database of the cluster 
     cluster.start('n1')
     await cluster.serve()
   }
-  await until('the refusal', async () => /another cluster/.test((await cluster.status('n1'))?.listener?.blocked ?? ''))
+  const refusal = /from another history, and may be the only copy/
+  await until('the refusal', async () => refusal.test((await cluster.status('n1'))?.listener?.blocked ?? ''))
   assert.equal((await fetch(`${node.apiUrl}/v1/barrier?wait=delivered&timeout=500ms`)).ok, false)
 })

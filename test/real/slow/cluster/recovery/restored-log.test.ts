@@ -1,0 +1,67 @@
+// The commands that a restore keeps for listeners stay useful: for a machine that joins late, and for release 0.11.
+
+import assert from 'node:assert/strict'
+import { rm } from 'node:fs/promises'
+import { type TestContext, test } from 'node:test'
+import { buildPreviousRelease, whyNoPreviousRelease } from '../../../../../scripts/harness/previous-release.ts'
+import { until } from '../../../../../scripts/harness/until.ts'
+import { succeed } from '../../../../tools/cluster/backup-operator.ts'
+import { startListenerSite } from '../../../../tools/cluster/listener-site.ts'
+
+/** The restored cluster has kept the commands b and c, which the returned dump lacks. */
+async function startRestored(t: TestContext, size: number, settings = {}) {
+  const site = await startListenerSite(t, size, settings)
+  const dump = await site.order('a')
+  await site.backUp()
+  await site.order('b', 'c')
+  await site.backUp()
+  await site.loseMachine()
+  site.load(dump)
+  await site.restore(site.backups, '--listener-at', `${dump.position}`)
+  await site.assertRows(['a', 'b', 'c'])
+  return { site, dump }
+}
+
+test('a machine that joins after many snapshots continues from its dump, and an erasure shortens the log', async (t) => {
+  const { site, dump } = await startRestored(t, 2, { SNAPSHOT_THRESHOLD: '10', MAX_LOG_ENTRIES: '5' })
+  const { cluster, node } = site
+  const status = () => until('a status', () => cluster.status('n1'))
+  const rows = ['a', 'b', 'c']
+  for (let round = 0; round < 4; round++) {
+    const names = Array.from({ length: 15 }, (_, at) => `order ${round}.${at}`)
+    await site.order(...names)
+    rows.push(...names)
+    await succeed(node, 'snapshot')
+  }
+  site.load(dump, 'n2')
+  cluster.start('n2')
+  await site.assertRows(rows, 'n2')
+  for (const id of ['n1', 'n2']) assert.doesNotMatch(await site.untilAdvised(/accepts writes/, id), /log.grows/)
+
+  const { lastIndex } = await status()
+  await succeed(node, 'snapshot', '--erase')
+  assert.ok((await status()).firstIndex > lastIndex)
+  const { position } = await site.order(...rows.slice(0, 10))
+  await until('an ordinary compaction', async () => {
+    await site.order('filler')
+    return (await status()).firstIndex > position
+  })
+})
+
+test('release 0.11 opens a restored directory, and delivers its commands', {
+  skip: whyNoPreviousRelease(),
+}, async (t) => {
+  const release = await buildPreviousRelease('c3808a6e')
+  t.after(() => rm(release.directory, { recursive: true }))
+  const { site, dump } = await startRestored(t, 1)
+  const { cluster, node } = site
+  await site.order('d')
+  await succeed(node, 'snapshot')
+  await cluster.kill('n1', 'SIGTERM')
+  const { APP_WEBHOOK_PROBE: _, ...known } = node.env
+  node.env = known
+  site.load(dump)
+  cluster.start('n1', release.program)
+  await cluster.serve()
+  assert.deepEqual((await site.order('e')).rows, ['a', 'b', 'c', 'd', 'e'])
+})
