@@ -35,6 +35,7 @@ export const timeoutMs = 20_000
 export const shortLog = { threshold: 25, maxLogEntries: 15 }
 const longLog = { threshold: 100_000, maxLogEntries: 100_000 }
 const patienceMs = 90_000
+export const oneDayMs = 24 * 3_600_000
 
 /** Ends the script after a violation. */
 class Over extends Error {}
@@ -133,6 +134,17 @@ export class Day {
   /** What a correct clock shows. */
   get unixMs(): number {
     return todayMs + this.world.trueMs
+  }
+
+  /** Whether the cluster has gone back with listeners less than a day ago. The last minute is left to the clocks. */
+  get holdsWholeLog(): boolean {
+    return this.receiver.kind === 'listener' && this.unixMs < this.era.beganMs + oneDayMs - 60_000
+  }
+
+  pass(what: string, forMs: number): void {
+    this.tell(what)
+    this.world.suspendedMs += forMs
+    this.run(2000)
   }
 
   get node(): RaftNode {

@@ -55,9 +55,7 @@ export class Drill {
 
 /** All machines are suspended for hours, which costs no events. Then this cluster takes a backup. */
 export function passHours(day: Day, traffic: Traffic, archive: Archive): void {
-  day.tell('hours pass')
-  day.world.suspendedMs += longMs
-  day.run(2000)
+  day.pass('hours pass', longMs)
   traffic.catchUp()
   archive.withLog(day.random.pick(day.hosts))
 }

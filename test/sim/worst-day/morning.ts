@@ -2,7 +2,7 @@
 
 import { CompactedError } from '../../../src/server/base/errors.ts'
 import type { RaftNode } from '../../../src/server/node/node.ts'
-import { type Day, type Host, timeoutMs } from './day.ts'
+import { type Day, type Host, oneDayMs, timeoutMs } from './day.ts'
 import { type Expected, fatalCommand } from './disasters.ts'
 import { bytesOf, type Era, fatalKey, poison, type Row, rowOf, textOf } from './era.ts'
 import { copyFirstSnapshot } from './operator.ts'
@@ -22,6 +22,11 @@ export function startAgain(day: Day, traffic: Traffic, old: Era, { store, result
     traffic.catchUp([first])
     compareReads(day, first, old)
     repeatRequests(day, old, results)
+    // Otherwise no history with listeners would last until its restored log is shortened.
+    if (day.holdsWholeLog && day.plan.isCompacting && day.world.random(`hold ${day.era.beginning}`).chance(0.6)) {
+      day.pass('a day passes', oneDayMs)
+      traffic.catchUp([first])
+    }
     // The first snapshot must still reach the others after a later one.
     if (random.chance(0.3)) traffic.backUp()
     for (const host of day.others) startAmidCrashes(day, host)

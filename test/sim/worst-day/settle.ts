@@ -91,10 +91,11 @@ function replaceDatabase(day: Day, host: Host, obstacle: string, isSecondTime: b
 }
 
 /** The oldest position from which this node must still have the commands. */
-export function continuesFrom({ era, plan }: Day, host: Host): number {
+export function continuesFrom(day: Day, host: Host): number {
+  const { era, plan } = day
   const { node } = host
   const { firstIndex, lastIndex } = (node as RaftNode).status()
-  const isLong = plan.isCompacting && lastIndex - era.beginning > shortLog.maxLogEntries
+  const isLong = plan.isCompacting && !day.holdsWholeLog && lastIndex - era.beginning > shortLog.maxLogEntries
   const isErased = era.isErasing || (node as RaftNode).store.erasureIndex > era.beginning
   const isCompacted = firstIndex > era.beginning + 1 || !hasFirstSnapshot(era, host)
   return isCompacted && (isLong || isErased) ? firstIndex : era.keptFrom
