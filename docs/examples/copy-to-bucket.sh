@@ -24,7 +24,9 @@ done
 cd "$1"
 export LC_ALL=C
 # With these, the bucket's key needs no right to list, to read or to create a bucket.
-export RCLONE_S3_NO_CHECK_BUCKET=true RCLONE_S3_NO_HEAD=true
+export RCLONE_S3_NO_CHECK_BUCKET=true RCLONE_S3_NO_HEAD=true RCLONE_MULTI_THREAD_STREAMS=0
+# A bucket with KMS answers with checksums that rclone takes for wrong. The bucket still checks each upload itself.
+export RCLONE_IGNORE_CHECKSUM=true
 
 # Two runs at the same time would send each other's temporary file.
 exec 9>.bucket-lock
@@ -64,6 +66,7 @@ while IFS= read -r file; do
     --contimeout 20s --timeout 1m .bucket-part "$folder/$file.age" 2>&1 </dev/null); then
     # Only rclone's last message counts. Its URL goes, because it can hold a signature.
     cause=$(echo "$error" | tr '\n' ' ' | sed -E 's|.*[0-9/]{10} [0-9:]{8} ||; s|(https?://[^/ ]*)/[^ "]*|\1|g')
+    cause=${cause#*errors and: }
     fail "Cannot send to the bucket $bucket: ${cause#*Failed to copyto: }"
   fi
   echo "$file" >>"$sent"

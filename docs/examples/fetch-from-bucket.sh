@@ -22,8 +22,10 @@ encrypted=$to/.encrypted
 part=$to/.part
 trap 'rm -f "$part"' EXIT
 
-rclone copy --include '/*/*.age' --use-server-modtime --max-age "$period" --size-only --transfers 16 \
-  --stats 10s --stats-one-line --stats-log-level NOTICE "$from" "$encrypted" ||
+# A bucket with KMS answers with checksums that rclone takes for wrong, and age notices damage in any case.
+# Without the last slash, rclone can take the folder for a file.
+rclone copy --include '/*/*.age' --use-server-modtime --max-age "$period" --size-only --ignore-checksum --transfers 16 \
+  --stats 10s --stats-one-line --stats-log-level NOTICE "${from%/}/" "$encrypted" ||
   fail "Cannot fetch all copies from $from. Fix what rclone reports above, and repeat this command."
 
 fetched=0 failed=0

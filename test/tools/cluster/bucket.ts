@@ -36,16 +36,18 @@ export type Bucket = Awaited<ReturnType<typeof startBucket>>
 export async function startBucket(host = '127.0.0.1') {
   const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-bucket-'))
   const { server, port, socketFiles } = await startSeaweed(directory)
-  const traffic = { requests: 0, cutsUploadsOf: null as RegExp | null }
+  const traffic = { requests: 0, cutsUploadsOf: null as RegExp | null, imitatesKms: false }
   const proxy = createServer((incoming, outgoing) => {
     traffic.requests++
     const { method, url: path = '' } = incoming
     // With `expect`, or without keep-alive, the server would reset a refused upload before its answer is read.
     const { expect: _, ...given } = incoming.headers
     const headers = { ...given, connection: 'keep-alive' }
-    const onward = request({ host: '127.0.0.1', port, method, path, headers, agent: false }, (answer) =>
-      pipeline(answer, outgoing.writeHead(Number(answer.statusCode), answer.headers), () => {}),
-    )
+    const onward = request({ host: '127.0.0.1', port, method, path, headers, agent: false }, (answer) => {
+      // With KMS, the ETag of an object looks like its MD5, but is not.
+      if (traffic.imitatesKms && answer.headers.etag) answer.headers.etag = `"${'0'.repeat(32)}"`
+      pipeline(answer, outgoing.writeHead(Number(answer.statusCode), answer.headers), () => {})
+    })
     onward.on('error', () => outgoing.destroy())
     if (method !== 'PUT' || !traffic.cutsUploadsOf?.test(path)) pipeline(incoming, onward, () => {})
     else incoming.once('data', (bytes) => onward.write(bytes.subarray(0, bytes.length >> 1), () => onward.destroy()))

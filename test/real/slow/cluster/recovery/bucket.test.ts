@@ -44,9 +44,11 @@ test('copies in a bucket', { skip }, async (t) => {
   const publicKey = await newKey('backups.key')
 
   /** As under the units, there is no HOME. The key of the machines may only write. */
-  async function copy(directory: string, values: Record<string, string> = {}, PATH = process.env.PATH) {
+  async function copy(directory: string, values: Record<string, string> = {}, variables: Record<string, string> = {}) {
     const script = await copyToBucketWith({ public_key: publicKey, config: at('machine.conf'), ...values })
-    return await run('/bin/sh', ['-c', script, 'after-backup', at(directory)], { env: { PATH } })
+    return await run('/bin/sh', ['-c', script, 'after-backup', at(directory)], {
+      env: { PATH: process.env.PATH, ...variables },
+    })
   }
 
   // As on a Mac, the shell is bash, and the tools are not GNU's.
@@ -54,8 +56,8 @@ test('copies in a bucket', { skip }, async (t) => {
   await symlink(pathOf('bash'), at('mac/sh'))
   for (const tool of ['cmp', 'cut', 'head', 'mkdir', 'mv', 'rm', 'sed', 'tr'])
     await symlink(pathOf('busybox'), at('mac', tool))
-  function fetchCopies(name: string, directory: string, period = '2d') {
-    const env = { PATH: at('mac'), HOME: at(), RCLONE_CONFIG: at('operator.conf') }
+  function fetchCopies(name: string, directory: string, period = '2d', variables: Record<string, string> = {}) {
+    const env = { PATH: at('mac'), HOME: at(), RCLONE_CONFIG: at('operator.conf'), ...variables }
     const words = [fetchFromBucket, `copies:my-bucket/${name}`, 'backups.key', directory, period]
     return run('sh', words, { cwd: at(), env })
   }
@@ -155,7 +157,7 @@ test('copies in a bucket', { skip }, async (t) => {
     await failsWith(copy('shop', { config: at('operator.conf') }), /^Cannot send .*AccessDenied/)
     await failsWith(copy('shop', { config: at('none.conf') }), /none.conf is missing/)
     await failsWith(copy('shop', { public_key: 'age1-mistyped' }), /^Cannot encrypt .*age1-mistyped/)
-    await failsWith(copy('shop', {}, at('mac')), /flock is missing/)
+    await failsWith(copy('shop', {}, { PATH: at('mac') }), /flock is missing/)
     await failsWith(copy('mac'), /has none/)
     assert.doesNotMatch((await bucket.objects()).join(), /shop/)
   })
@@ -189,5 +191,35 @@ test('copies in a bucket', { skip }, async (t) => {
   await t.test('a fetch that finds nothing fails', async () => {
     await failsWith(fetchCopies('shop', 'nothing', '1ms'), /no copies from the last 1ms/)
     await failsWith(fetchCopies('', 'nothing'), /Check that name/)
+  })
+
+  async function roundTrip(name: string, variables: Record<string, string> = {}): Promise<void> {
+    await mkdir(at(name))
+    await writeFile(at(name, backup), name)
+    await copy(name, {}, variables)
+    await fetchCopies(name, `${name}-fetched`)
+    assert.equal(await readFile(at(`${name}-fetched`, backup), 'utf8'), name)
+  }
+
+  // From 1.64 on, rclone would read such a file after its upload.
+  await t.test('a key that may only write can send a file that rclone counts as large', () =>
+    roundTrip('large', { RCLONE_MULTI_THREAD_CUTOFF: '1b', RCLONE_S3_UPLOAD_CUTOFF: '1b' }),
+  )
+
+  await t.test('both scripts work with a bucket that encrypts with KMS', async () => {
+    bucket.traffic.imitatesKms = true
+    await roundTrip('kms').finally(() => (bucket.traffic.imitatesKms = false))
+  })
+
+  await t.test('with versioning, a fetch can get the original of an overwritten copy', async () => {
+    await bucket.rclone('backend', 'versioning', 'copies:my-bucket', 'Enabled')
+    await roundTrip('versions')
+    const beforeMs = Math.ceil(Date.now() / 1000) * 1000
+    await until('a later second', () => Date.now() > beforeMs + 1000)
+    const object = (await bucket.objects()).find((name) => name.startsWith('versions/'))
+    await bucket.rclone('copyto', at('operator.conf'), `copies:my-bucket/${object}`)
+    await failsWith(fetchCopies('versions', 'overwritten'), /^Cannot decrypt 1 of 1/)
+    await fetchCopies('versions', 'originals', '2d', { RCLONE_S3_VERSION_AT: new Date(beforeMs).toISOString() })
+    assert.equal(await readFile(at('originals', backup), 'utf8'), 'versions')
   })
 })
