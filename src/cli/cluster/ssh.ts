@@ -12,13 +12,17 @@ import { trapQuestions } from './questions.ts'
  * The shell reads a line `VERB SIZE [NAME]`, and then SIZE bytes. A script that has arrived whole runs to its end, even
  * if the connection breaks. The shell ends after 30 silent seconds, which frees the lock and deletes the uploads.
  * Its own sign of life goes to standard error, where it cannot split an answer.
+ *
+ * `take` limits its time with `read`, because the `timeout` of Ubuntu 26.04 would add 100 ms to each block.
+ * `copy` reports success with a line, because bash sometimes loses the exit code of a process substitution.
  */
 const remoteShell = `export PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C; unset NODE_OPTIONS; umask 077; cd /
 (while sleep 5 2>&- && kill -0 $$; do echo >&2; done) </dev/null >/dev/null & pulse=$!
 uploads=/var/cache/raft-sidecar-cluster.$$; lock=/run/raft-sidecar-cluster.lock; exec 9>>$lock
 for old in \${uploads%.*}.*; do [ $old != $uploads ] && [ -e /proc/\${old##*.} ] || rm -rf $old; done
 trap 'rm -rf $uploads; kill $pulse' EXIT
-take() { timeout 30 dd bs="$size" count=1 iflag=fullblock status=none; }
+copy() { trap 'kill $!' TERM; dd bs="$size" count=1 iflag=fullblock status=none <&3 >&4 & wait $! && echo; }
+take() { read -r -t 30 _ < <(copy) || { [ $? -le 128 ] || kill $!; false; }; } 3<&0 4>&1
 printf '\\n@raft-sidecar 0\\n'
 while read -r -t 30 verb size name; do
   case $verb in
