@@ -11,7 +11,8 @@ import { knownNames } from '../../server/config/settings.ts'
 import { joinOnlyName } from '../../server/storage/small-files/newcomer-file.ts'
 import { checkServiceSettings } from './check-settings.ts'
 import { isSettingOfFile } from './file.ts'
-import { inspectMachine, type ReportOptions } from './observe/inspect.ts'
+import { withKeptSecrets } from './kept-secrets.ts'
+import { inspectMachine, inspectSecrets, type ReportOptions } from './observe/inspect.ts'
 import { withOwnNode } from './observe/node.ts'
 import { reportVersion } from './observe/report.ts'
 import type { MachineAction, SourceTrial } from './plan/plan.ts'
@@ -56,22 +57,23 @@ export async function runAgent([name = '', verb, ...given]: readonly string[]): 
 
 /** A step resolves with nothing, or with the reason why it must be asked for again. */
 async function answer(service: ServiceLayout, request: AgentRequest, uploads: string): Promise<unknown> {
+  const whole = <Action extends MachineAction>(action: Action) => withKeptSecrets(action, inspectSecrets(service))
   switch (request.type) {
     case 'report':
       return await inspectMachine(service, request)
     case 'trial':
       return await trySource(service, request, uploads)
     case 'set-up':
-      return await setUpMachine(service, request, uploads)
+      return await setUpMachine(service, whole(request), uploads)
     case 'wait': {
       const reason = await whyNodeIsNotReady(service, 10_000)
       if (reason === null) for (const path of [service.awaited, service.firstTry]) saveText(path, null)
       return reason
     }
     case 'hand-over':
-      return saveText(service.handedToken, request.token, 0o600)
+      return saveText(service.handedToken, whole(request).token, 0o600)
     case 'back-up':
-      saveText(afterBackupFile, request.afterBackup, 0o700)
+      saveText(afterBackupFile, whole(request).afterBackup, 0o700)
       return await runBackupUnit(service)
     case 'remove':
       return void (await withOwnNode(service, (client) => client.removeMember(request.member, { timeoutMs: 60_000 })))

@@ -65,7 +65,7 @@ export async function showClusterSecret(
   const machines = await connectToRead(outline, environment, false)
   try {
     const hidden = secretNamed(name, outline, await machines.observe())
-    const warnings = await machines.sudoWarnings()
+    const warnings = await machines.sudoWarnings(machines.sourcesOf(hidden))
     for (const warning of warnings) environment.stderr(`${printable(warning)}\n`)
     if (warnings.length > 0 && (await environment.confirm?.('Go on?')) === false) refusePlan('No secret was fetched.')
     environment.makeOutputPrivate()

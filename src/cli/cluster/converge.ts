@@ -3,7 +3,7 @@
 import { messageOf } from '../../server/base/errors.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure } from '../failure.ts'
-import { carriesSecrets } from './hidden-secrets.ts'
+import { carriesSecrets, withKeepWords } from './kept-secrets.ts'
 import type { Sightings } from './observe/report.ts'
 import {
   type CommandPlan,
@@ -19,10 +19,12 @@ import {
 export interface MachineAccess {
   observe(): Promise<Sightings>
   tryOut(trial: SourceTrial): Promise<TrialOutcome>
-  /** A warning for each machine whose sudo may log the secrets that travel. */
-  sudoWarnings(): Promise<readonly string[]>
-  /** Fetches the secrets for which `value` has only placeholders. */
-  fetchSecrets(value: unknown): Promise<unknown>
+  /** A warning for each of these machines whose sudo may log the secrets that travel. */
+  sudoWarnings(ids: readonly string[]): Promise<readonly string[]>
+  /** The machines that `fetchSecrets` would ask. */
+  sourcesOf(value: unknown, receivers: readonly string[]): readonly string[]
+  /** Fetches the secrets for which `value` has only placeholders, from the `receivers` if they have them. */
+  fetchSecrets(value: unknown, receivers: readonly string[]): Promise<unknown>
   carryOut(step: PlanStep): Promise<void>
 }
 
@@ -47,8 +49,8 @@ export async function converge(options: Convergence): Promise<Sightings> {
   const { machines, agrees, say } = options
   const trials: SourceTrials[number][] = []
   const shown = new Set<string>()
+  const askedSudo = new Set<string>()
   let isRepeat = false
-  let hasAskedSudo = false
   let count = 0
   let agreed: PlannedLoss | undefined
   for (let plans = 0; plans < maxPlans; plans++) {
@@ -69,9 +71,12 @@ export async function converge(options: Convergence): Promise<Sightings> {
       } else if (!shown.has(note) && (asks || !isRepeat)) say(note)
     agreed = loss
     for (const line of [...steps.map(linesOf), ...plan.notes]) shown.add(line)
-    const asksSudo: boolean = !hasAskedSudo && steps.some(({ action }) => carriesSecrets(action))
-    const warnings = asksSudo ? await machines.sudoWarnings() : []
-    hasAskedSudo ||= asksSudo
+    const receivers = steps.filter(({ action }) => carriesSecrets(action)).map(({ on }) => on)
+    const exposed = [...receivers, ...machines.sourcesOf(actionsOf(steps), receivers)].filter(
+      (id) => !askedSudo.has(id),
+    )
+    const warnings = await machines.sudoWarnings(exposed)
+    for (const id of exposed) askedSudo.add(id)
     for (const warning of warnings) say(warning)
     if (steps.length === 0 || agrees === null) {
       say(steps.length > 0 ? 'This was a dry run, so nothing was changed.' : count > 0 ? 'Done.' : 'Nothing to do.')
@@ -81,7 +86,7 @@ export async function converge(options: Convergence): Promise<Sightings> {
       refusePlan(count === 0 ? 'Nothing was changed.' : 'The work is unfinished. Run `raft-sidecar cluster status`.')
     const stages = plan.stages.slice(0, plan.certainStages)
     // An early step may replace a secret that a later one needs.
-    await machines.fetchSecrets(stages.flat().map(({ action }) => action))
+    await machines.fetchSecrets(actionsOf(stages.flat()), receivers)
     for (const stage of stages) {
       for (const { on, what } of stage) say(`${++count}. ${on}: ${what}`)
       await carryOutAll(machines, stage)
@@ -100,7 +105,7 @@ async function observeAndPlan(
   for (let looks = 1; ; ) {
     try {
       const planned = plan(seen, { trials, isRepeat })
-      if ('stages' in planned) return { seen, plan: planned }
+      if ('stages' in planned) return { seen, plan: withoutHeldSecrets(planned, seen) }
       say(planned.on ? `Checking what ${planned.on} can ${planned.source.kind}.` : 'Checking the files of --backup.')
       trials.push({ ...planned, outcome: await machines.tryOut(planned) })
     } catch (error) {
@@ -110,6 +115,16 @@ async function observeAndPlan(
       seen = await machines.observe()
     }
   }
+}
+
+function withoutHeldSecrets(plan: CommandPlan, seen: Sightings): CommandPlan {
+  const shortened = (step: PlanStep) => ({ ...step, action: withKeepWords(step.action, seen.get(step.on)) })
+  return { ...plan, stages: plan.stages.map((stage) => stage.map(shortened)) }
+}
+
+/** The details of a step may have placeholders too, but those are only printed. */
+function actionsOf(steps: readonly PlanStep[]) {
+  return steps.map(({ action }) => action)
 }
 
 /** Lets every step of the stage end, so that one bad machine does not keep the others from starting. */

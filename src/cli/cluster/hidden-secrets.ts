@@ -9,11 +9,11 @@ import { createHmac, generateKeyPairSync, privateDecrypt } from 'node:crypto'
 import { knownNames } from '../../server/config/settings.ts'
 import { derivedSettings, isSettingOfFile, runtimeVariables } from './file.ts'
 import type { ServiceReport } from './observe/report.ts'
-import type { MachineAction } from './plan/plan.ts'
 
 /** The user, the path and the query of a listener's URL. Its host stays, so that a plan can show it. */
-const partsOfUrl = /(?<=^\w+:\/\/)[^/?]+(?=@)|(?<=^\w+:\/\/[^/?]*\/)[^?]+|(?<=\?).+|^(?!\w+:\/\/).+/gs
+export const partsOfUrl = /(?<=^\w+:\/\/)[^/?]+(?=@)|(?<=^\w+:\/\/[^/?]*\/)[^?]+|(?<=\?).+|^(?!\w+:\/\/).+/gs
 /** Certificates are public, but a file may hold a key beside them. */
+export const publicFiles: readonly string[] = ['TLS_CERT', 'TLS_CA', 'NODE_EXTRA_CA_CERTS']
 const privateKeys = /-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*-----|$)/gs
 const placeholders = /<hidden:([0-9a-f]{64})>/g
 
@@ -31,7 +31,7 @@ export const reportFilter = `try {
   }
   const hideAll = (value) => JSON.parse(JSON.stringify(value), (name, each) => {
     if (typeof each !== 'string' || ['name', 'role', 'unit'].includes(name)) return each
-    return ['TLS_CERT', 'TLS_CA', 'NODE_EXTRA_CA_CERTS'].includes(name) ? each.replace(${privateKeys}, hide) : hide(each)
+    return ${JSON.stringify(publicFiles)}.includes(name) ? each.replace(${privateKeys}, hide) : hide(each)
   })
   for (const name of ['secrets', 'handedToken', 'applications', 'afterBackup']) report[name] = hideAll(report[name])
   for (const [name, value] of Object.entries(report.settings))
@@ -54,8 +54,8 @@ export class HiddenSecrets {
   readonly #key = String(this.#keys.publicKey.export({ type: 'spki', format: 'pem' }))
   /** The texts that this command knows, by their digest. */
   readonly #known = new Map<string, string>()
-  /** The machine that has last reported a digest. */
-  readonly #holders = new Map<string, string>()
+  /** The machines that have reported a digest. */
+  readonly #holders = new Map<string, Set<string>>()
 
   /** The filter's first line. It lets only the secrets with the `wanted` digests through. */
   filterOptions(wanted: readonly string[]): string {
@@ -72,22 +72,31 @@ export class HiddenSecrets {
     })
   }
 
+  /** Call this before all machines report again, because a holder may have stopped answering. */
+  forgetHolders(): void {
+    this.#holders.clear()
+  }
+
   read(machine: string, { report, fetched }: FilteredReport): ServiceReport {
     this.learn(fetched)
     return mapTexts(report, (text) =>
       text.replace(/<sealed:([\w+/=]{344})>/g, (_, sealed) => {
         const digest = privateDecrypt(this.#keys.privateKey, Buffer.from(sealed, 'base64')).toString('hex')
-        this.#holders.set(digest, machine)
+        this.#holders.set(digest, new Set(this.#holders.get(digest)).add(machine))
         return this.#known.get(digest) ?? `<hidden:${digest}>`
       }),
     )
   }
 
-  /** Which digests to fetch from which machine, so that `value` can be revealed. */
-  missingIn(value: unknown): ReadonlyMap<string, readonly string[]> {
+  /**
+   * Which digests to fetch from which machine, so that `value` can be revealed. The `receivers` are sent secrets in any
+   * case, so a fetch from them keeps the logs of the other machines clean.
+   */
+  missingIn(value: unknown, receivers: readonly string[]): ReadonlyMap<string, readonly string[]> {
     const missing = new Map<string, readonly string[]>()
     for (const digest of new Set([...JSON.stringify(value).matchAll(placeholders)].map((match) => String(match[1])))) {
-      const holder = this.#holders.get(digest)
+      const holders = [...(this.#holders.get(digest) ?? [])].sort()
+      const holder = holders.find((id) => receivers.includes(id)) ?? holders[0]
       if (holder && !this.#known.has(digest)) missing.set(holder, [...(missing.get(holder) ?? []), digest])
     }
     return missing
@@ -111,8 +120,8 @@ export function withoutPlaceholders(text: string): string {
   return text.replace(placeholders, '***')
 }
 
-export function carriesSecrets(action: MachineAction): boolean {
-  return action.type === 'back-up' ? action.afterBackup !== null : ['set-up', 'hand-over'].includes(action.type)
+export function hasPrivateKey(certificates: string): boolean {
+  return certificates.search(privateKeys) >= 0 || hasPlaceholder(certificates)
 }
 
 function mapTexts<Value>(value: Value, change: (text: string) => string): Value {

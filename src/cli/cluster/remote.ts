@@ -12,6 +12,7 @@ import { type FilteredReport, HiddenSecrets, reportFilter } from './hidden-secre
 import type { ReportOptions } from './observe/inspect.ts'
 import { reportVersion, type ServiceReport, type Sighting, type Sightings } from './observe/report.ts'
 import { type PlanStep, type RestoreSource, refusePlan, type SourceTrial, type TrialOutcome } from './plan/plan.ts'
+import { jumpHostOf } from './questions.ts'
 import type { ClusterOutline } from './read-file.ts'
 import { debHome, installedDebScript } from './service.ts'
 import { LoginError, SshSession, shellWord } from './ssh.ts'
@@ -57,7 +58,17 @@ export class RemoteMachines implements MachineAccess {
       const session = await SshSession.open(String(ssh), mayAsk).catch((error: LoginError) => error)
       this.#links.set(id, session instanceof SshSession ? { session, uploaded: new Set() } : session)
     }
-    await Promise.all(machines.map((machine) => open(machine, false)))
+    // A login that ends at a question counts as a failure, and after four of those OpenSSH 9.8 refuses the operator.
+    // So only one login finds out whether a jump host asks.
+    const openGroup = async ([first, ...others]: typeof machines) => {
+      if (first === undefined) return
+      await open(first, false)
+      const link = this.#links.get(first.id)
+      if (link instanceof LoginError && link.hasQuestion) for (const { id } of others) this.#links.set(id, link)
+      else await Promise.all(others.map((machine) => open(machine, false)))
+    }
+    const ways = await Promise.all(machines.map(async (machine) => (await jumpHostOf(String(machine.ssh))) ?? machine))
+    await Promise.all([...new Set(ways)].map((way) => openGroup(machines.filter((_, at) => ways[at] === way))))
     // Questions of several connections would mix on one terminal.
     for (const machine of machines) {
       const link = this.#links.get(machine.id)
@@ -95,6 +106,7 @@ export class RemoteMachines implements MachineAccess {
   }
 
   async observe(): Promise<Sightings> {
+    this.#secrets.forgetHolders()
     const look = async (id: string): Promise<Sighting> => {
       try {
         return { report: await this.#report(id, []) }
@@ -105,20 +117,25 @@ export class RemoteMachines implements MachineAccess {
     return new Map(await Promise.all([...this.#links.keys()].map(async (id) => [id, await look(id)] as const)))
   }
 
-  async sudoWarnings(): Promise<readonly string[]> {
-    const byText = new Map<string, readonly string[]>()
+  async sudoWarnings(ids: readonly string[]): Promise<readonly string[]> {
+    const byText = new Map<string, string[]>()
     for (const [id, link] of this.#links) {
+      if (!ids.includes(id)) continue
       // No secret travels through a connection that has ended.
       const text = link instanceof LoginError ? null : sudoWarning(await link.session.run(sudoQuestion).catch(() => ''))
       if (text !== null) byText.set(text, [...(byText.get(text) ?? []), id])
     }
-    return [...byText].map(([text, ids]) => `Warning for ${ids.join(', ')}: ${text}`)
+    return [...byText].map(([text, warned]) => `Warning for ${warned.sort().join(', ')}: ${text}`)
+  }
+
+  sourcesOf(value: unknown, receivers: readonly string[] = []): readonly string[] {
+    return [...this.#secrets.missingIn(value, receivers).keys()]
   }
 
   /** Resolves with `value`, in which each placeholder has become its secret. */
-  async fetchSecrets<Value>(value: Value): Promise<Value> {
+  async fetchSecrets<Value>(value: Value, receivers: readonly string[] = []): Promise<Value> {
     try {
-      for (const [id, digests] of this.#secrets.missingIn(value)) await this.#report(id, digests)
+      for (const [id, digests] of this.#secrets.missingIn(value, receivers)) await this.#report(id, digests)
       return this.#secrets.reveal(value)
     } catch (error) {
       return refusePlan(`Cannot fetch the secrets from the machines: ${messageOf(error)} Repeat the command.`)

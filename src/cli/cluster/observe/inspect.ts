@@ -28,7 +28,7 @@ import {
 } from '../service.ts'
 import { inspectFiles, inspectOld } from './data.ts'
 import { describeNode, withOwnNode } from './node.ts'
-import { type MachineSecrets, type NodeData, reportVersion, type ServiceReport } from './report.ts'
+import { type HeldSecrets, type MachineSecrets, type NodeData, reportVersion, type ServiceReport } from './report.ts'
 
 export interface ReportOptions {
   /** Reading the old directories can take seconds each. A machine without data reads them in any case. */
@@ -53,8 +53,6 @@ export async function inspectMachine(
     ),
   ])
   const { status = null, node = null } = typeof asked === 'string' ? {} : asked
-  const { NODE_EXTRA_CA_CERTS: authorities, ...settings } = savedSettings(service)
-  const hasCopiedAuthorities = authorities === service.files.NODE_EXTRA_CA_CERTS
   const directory = dataDirectoryOf(service)
   const found = await inspectFiles(directory, status)
   const runs = unit.ActiveState === 'active'
@@ -64,6 +62,7 @@ export async function inspectMachine(
   const hasLog = (name: string) => existsSync(`${unitDirectory}/${name}.d/raft-sidecar-log.conf`)
   return {
     version: reportVersion,
+    canKeepSecrets: true,
     installed,
     setUp: !existsSync(service.env)
       ? 'none'
@@ -72,12 +71,8 @@ export async function inspectMachine(
         : managed === installed?.build
           ? 'done'
           : 'unfinished',
-    settings:
-      authorities === undefined || hasCopiedAuthorities ? settings : { ...settings, NODE_EXTRA_CA_CERTS: authorities },
-    secrets: secretsOf(service, hasCopiedAuthorities),
-    handedToken: savedText(service.handedToken)?.replace('no-token-is-installed', '') || null,
+    ...inspectSecrets(service),
     applications,
-    afterBackup: savedText(afterBackupFile),
     backupLog: hasLog(service.timer) ? 'every-minute' : hasLog(service.backupUnit) ? 'with-backups' : 'never',
     hasOtherServices: namesIn(instanceDirectory).some(
       (name) => name.endsWith('.env') && name !== `${service.name}.env`,
@@ -110,6 +105,18 @@ export async function inspectMachine(
 export async function installedDeb(): Promise<DebFacts | null> {
   const [control, checksums = ''] = (await runTool('sh', ['-c', installedDebScript])).split('\n\n')
   return control ? debFacts(control, checksums) : null
+}
+
+export function inspectSecrets(service: ServiceLayout): HeldSecrets {
+  const { NODE_EXTRA_CA_CERTS: authorities, ...settings } = savedSettings(service)
+  const hasCopiedAuthorities = authorities === service.files.NODE_EXTRA_CA_CERTS
+  return {
+    settings:
+      authorities === undefined || hasCopiedAuthorities ? settings : { ...settings, NODE_EXTRA_CA_CERTS: authorities },
+    secrets: secretsOf(service, hasCopiedAuthorities),
+    handedToken: savedText(service.handedToken)?.replace('no-token-is-installed', '') || null,
+    afterBackup: savedText(afterBackupFile),
+  }
 }
 
 function secretsOf(service: ServiceLayout, hasCopiedAuthorities: boolean): MachineSecrets {

@@ -10,6 +10,8 @@ export const reportVersion = 1
 
 export interface ServiceReport {
   readonly version: number
+  /** Whether the agent understands the words of kept-secrets.ts. Absent up to release 0.11. */
+  readonly canKeepSecrets?: boolean
   /** Null without the deb. */
   readonly installed: DebFacts | null
   /** `by-hand`: the command has never managed this service. `unfinished`: its last set-up was interrupted. */
@@ -63,6 +65,8 @@ export interface ServiceReport {
   /** The members whose port for peers accepts a connection from this machine. Empty unless the command asks. */
   readonly listening: readonly string[]
 }
+
+export type HeldSecrets = Pick<ServiceReport, 'settings' | 'secrets' | 'handedToken' | 'afterBackup'>
 
 export interface NodeHold {
   /** `step`: one step of `apply` exchanges the node's files. The other kinds last for a whole restore or recovery. */

@@ -3,9 +3,11 @@
 import type { Deb } from '../../../../src/cli/cluster/deb.ts'
 import { type ClusterFile, certificateSettings } from '../../../../src/cli/cluster/file.ts'
 
+const firstRelease = 10
+
 export class Draft {
   /** The minor release. Every even one has a new cluster version. */
-  release = 10
+  release = firstRelease
   settings: Record<string, string> = { APP_URL: 'http://app' }
   tokens: ClusterFile['tokens'] = null
   afterBackup: string | null = null
@@ -22,17 +24,23 @@ export class Draft {
     return this.machines.find((each) => each.id === id) as Draft['machines'][number]
   }
 
+  /** The agent comes from the package that the file names, whichever is installed. The first release lacks "keep". */
+  canKeepSecrets(id: string): boolean {
+    return (this.entry(id).release ?? this.release) > firstRelease
+  }
+
   read(): ClusterFile {
     const { tokens, afterBackup, backupLog, certificates, wanted } = this
     const members = wanted.map(({ id, ssh }) => `${id}=${ssh}`).sort()
     const names = certificates > 0 ? certificateSettings : []
+    const contentOf = (path: string, id: string) => `${path === 'TLS_KEY' ? 'hush' : 'public'}-${id}-${certificates}`
     const machines = wanted.map(({ id, ssh, release }) => ({
       id,
       ssh,
       address: ssh,
       package: debOf(release ?? this.release),
       settings: { NODE_ID: id, CLUSTER: 'orders', MEMBERS: members.join(), ...this.settings },
-      files: Object.fromEntries(names.map((path) => [path, { path, content: `hush-${id}-${certificates}` }])),
+      files: Object.fromEntries(names.map((path) => [path, { path, content: contentOf(path, id) }])),
     }))
     const removed = this.machines.filter(({ isRemoved }) => isRemoved)
     return { name: 'orders', package: debOf(this.release), tokens, afterBackup, backupLog, machines, removed }

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import type { ClusterFlags } from '../../../../src/cli/cluster/commands.ts'
 import { type Convergence, converge, type MachineAccess } from '../../../../src/cli/cluster/converge.ts'
+import { withKeptSecrets } from '../../../../src/cli/cluster/kept-secrets.ts'
 import type { Sighting, Sightings } from '../../../../src/cli/cluster/observe/report.ts'
 import { planApply } from '../../../../src/cli/cluster/plan/apply.ts'
 import { planGoingBack } from '../../../../src/cli/cluster/plan/going-back.ts'
@@ -110,8 +111,9 @@ export class Site {
     }
     const line = this.wire?.open([this.draft.read(), command.supplied ?? null], () => this.#observe(command))
     const machines: MachineAccess = {
-      sudoWarnings: async () => this.wire?.warnings ?? [],
-      fetchSecrets: async (value) => line?.fetch(value),
+      sudoWarnings: async (ids) => (this.wire?.warns ? [...new Set(ids)].map((id) => `sudo LOGS on ${id}`) : []),
+      sourcesOf: (value, receivers) => line?.sourcesOf(value, receivers) ?? [],
+      fetchSecrets: async (value, receivers) => line?.fetch(value, receivers),
       observe: async () => {
         world.elect()
         referee.noteObservation()
@@ -173,8 +175,10 @@ export class Site {
     const dials = verb ? this.draft.wanted.map(({ id, ssh }) => ({ id, peerAddress: ssh })) : null
     return new Map(
       this.draft.machines.map(({ id }) => {
+        const options = { readsOld: verb !== undefined, dials }
+        const canKeepSecrets = this.draft.canKeepSecrets(id)
         const sighting = this.machine(id).isOn
-          ? { report: reportOf(this.world, this.machine(id), { readsOld: verb !== undefined, dials }) }
+          ? { report: { ...reportOf(this.world, this.machine(id), options), canKeepSecrets } }
           : { error: 'timeout', answers: false }
         return [id, this.mistake.sees?.(sighting) ?? sighting]
       }),
@@ -185,8 +189,10 @@ export class Site {
     const machine = this.machine(step.on)
     if (!machine.isOn || skips?.(step)) throw new StepFailure('The connection was lost.')
     this.#giveUpSilentMajority()
-    const check = referee.watch(machine, step.action)
-    for (const _ of carryOut(this.world, machine, step.action))
+    const action = this.draft.canKeepSecrets(step.on) ? withKeptSecrets(step.action, machine) : step.action
+    assert(!JSON.stringify(action).includes('<keep:'), 'an agent takes "keep" for a secret')
+    const check = referee.watch(machine, action)
+    for (const _ of carryOut(this.world, machine, action))
       if (kills?.(machine)) throw new StepFailure('The step was killed.')
     check()
   }

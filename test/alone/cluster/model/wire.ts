@@ -8,31 +8,43 @@ import type { PlanStep } from '../../../../src/cli/cluster/plan/plan.ts'
 const filter = new Function('require', 'console', reportFilter)
 
 export class Wire {
-  warnings: readonly string[] = []
+  /** Whether sudo logs on the machines. */
+  warns = false
   /** The traffic of the last command. */
   log = ''
+  /** The machines whose part of that traffic has a secret. */
+  exposed = new Set<string>()
 
   open(known: unknown, look: () => Sightings) {
     const secrets = new HiddenSecrets()
     secrets.learn(known)
     this.log = ''
+    this.exposed = new Set()
+    const record = (id: string, text: string) => {
+      this.log += text
+      if (text.includes('hush')) this.exposed.add(id)
+    }
     const ask = (id: string, sighting: Sighting | undefined, wanted: readonly string[]): Sighting => {
       if (!sighting || !('report' in sighting)) return sighting as Sighting
       const input = `${secrets.filterOptions(wanted)}\n${JSON.stringify(sighting.report)}`
       let output = ''
       filter(() => ({ ...crypto, readFileSync: () => input }), { log: (text: string) => (output = text) })
-      this.log += output
+      record(id, output)
       return { report: secrets.read(id, JSON.parse(output)) }
     }
     return {
-      observe: (): Sightings => new Map([...look()].map(([id, sighting]) => [id, ask(id, sighting, [])])),
-      fetch: (value: unknown) => {
-        for (const [id, digests] of secrets.missingIn(value)) ask(id, look().get(id), digests)
+      observe: (): Sightings => {
+        secrets.forgetHolders()
+        return new Map([...look()].map(([id, sighting]) => [id, ask(id, sighting, [])]))
+      },
+      sourcesOf: (value: unknown, receivers: readonly string[]) => [...secrets.missingIn(value, receivers).keys()],
+      fetch: (value: unknown, receivers: readonly string[]) => {
+        for (const [id, digests] of secrets.missingIn(value, receivers)) ask(id, look().get(id), digests)
       },
       send: (step: PlanStep): PlanStep => {
         secrets.learn(step.action)
         const action = secrets.reveal(step.action)
-        this.log += JSON.stringify(action)
+        record(step.on, JSON.stringify(action))
         return { ...step, action }
       },
     }

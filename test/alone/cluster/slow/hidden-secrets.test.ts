@@ -8,8 +8,13 @@ import { Wire } from '../model/wire.ts'
 
 const url = 'https://app/hush-path?hush-query'
 
-test('digests lead to the same plans and the same secrets as the secrets themselves', async () => {
+test('digests and "keep" lead to the same plans and the same secrets as the secrets themselves', async () => {
   const [plain, hidden] = [await founded(), await founded()]
+  for (const site of [plain, hidden]) {
+    site.draft.release++
+    await succeeds(site)
+  }
+  plain.draft.canKeepSecrets = () => false
   hidden.wire = new Wire()
   const days: readonly ((site: Site) => Promise<unknown>)[] = [
     (site) => succeeds(site, { rotate: 'secret' }),
@@ -39,7 +44,7 @@ test('no secret travels before the operator has seen the warning and agreed', as
   site.draft.settings = { APP_WEBHOOK_URL: url }
   site.draft.afterBackup = 'hush-script'
   await succeeds(site, { new: true })
-  const wire = Object.assign(new Wire(), { warnings: ['sudo LOGS'] })
+  const wire = Object.assign(new Wire(), { warns: true })
   site.wire = wire
   assert.equal((await site.run()).output.trim(), 'Nothing to do.')
   assert.doesNotMatch(wire.log, /hush/)
@@ -49,7 +54,7 @@ test('no secret travels before the operator has seen the warning and agreed', as
     assert.doesNotMatch(wire.log, /hush/)
   }
   site.draft.settings = { APP_WEBHOOK_URL: url, ZONE: 'a' }
-  assert.equal((await succeeds(site)).output.match(/sudo LOGS/g)?.length, 1)
+  assert.equal((await succeeds(site)).output.match(/sudo LOGS/g)?.length, 3)
   assert.equal(site.machine('n2').settings.APP_WEBHOOK_URL, url)
 
   site.disown()

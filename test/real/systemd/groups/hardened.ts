@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { until } from '../../../../scripts/harness/until.ts'
 import type { Machine } from '../machines/machine.ts'
-import { deb } from '../machines/releases.ts'
+import { deb, debOfCommit, lastWithoutKeep } from '../machines/releases.ts'
 import { sshdSettings } from '../machines/site.ts'
 import { emptySudoLogs, loggedSecrets, secretsOn } from '../machines/sudo-logs.ts'
 import { commandsOf } from '../manual.ts'
@@ -67,14 +67,15 @@ async function checkScripts(world: World, { type, follow }: Tutorial): Promise<v
 }
 
 async function checkSudoLogs(world: World, { type }: Tutorial): Promise<void> {
-  const [n1] = world.machines
+  const [n1, n2, n3] = world.machines
   const secrets = await secretsOn(n1)
   const logged = async () => (await Promise.all(world.members.map((each) => loggedSecrets(each, secrets)))).flat()
   const emptyLogs = () => Promise.all(world.members.map(emptySudoLogs))
   const printSecret = (filter: string) =>
     type(`echo 'cat /etc/raft-sidecar/orders.secret | ${filter}' | ssh admin@${n1.address} sudo sh`)
   // Only a plan whose steps would carry secrets has the warning.
-  const dryRun = () => type('npx raft-sidecar cluster apply --dry-run --restart 2>&1')
+  const dryRun = () => type('npx raft-sidecar cluster apply --dry-run --rotate secret 2>&1')
+  const apply = (edit: string) => type(`sed -i '${edit}' cluster.yaml && npx raft-sidecar cluster apply 2>&1`)
 
   await world.step("The search finds the secrets of the install in sudo's logs, and each encoding", async () => {
     for (const machine of world.members) assert.notDeepEqual(await loggedSecrets(machine, secrets), [])
@@ -92,6 +93,39 @@ async function checkSudoLogs(world: World, { type }: Tutorial): Promise<void> {
     for (const files of await world.each('find /var/log/sudo-io -name stdout')) assert.notEqual(files, '')
     assert.deepEqual(await logged(), [])
   })
+  /** `restarted` has the machines whose node must restart. */
+  async function sendsNoSecret(edit: string, restarted: readonly Machine[]): Promise<void> {
+    const readScripts = () => world.each('cat /etc/raft-sidecar/after-backup')
+    const [scripts, pids] = [await readScripts(), await world.pids()]
+    await emptyLogs()
+    assert.doesNotMatch(await apply(edit), /sudo/)
+    const changed = (await world.pids()).map((pid, at) => pid !== pids[at])
+    assert.deepEqual(
+      changed,
+      world.members.map((each) => restarted.includes(each)),
+    )
+    for (const machine of restarted)
+      assert.deepEqual(await loggedSecrets(machine, ['"type":"set-up"']), ['"type":"set-up"'])
+    assert.deepEqual(await logged(), [])
+    for (const machine of world.members) assert.deepEqual(await secretsOn(machine), secrets)
+    assert.deepEqual(await readScripts(), scripts)
+  }
+  await world.step('A changed setting adds no secret to those logs', async () => {
+    await sendsNoSecret('s/^settings:$/&\\n  LOG_LEVEL: debug/', world.members)
+    await world.each('grep -x LOG_LEVEL=debug /etc/raft-sidecar/orders.env')
+  })
+  await world.step('A rollback of one machine to release 0.11 warns, and only its log gets secrets', async () => {
+    await world.giveOperator(await debOfCommit(lastWithoutKeep), 'earlier.deb')
+    await emptyLogs()
+    const output = await apply('s|n3: {|& package: /root/work/earlier.deb,|')
+    assert.match(output, /^Warning for n3: sudo LOGS/m)
+    assert.deepEqual(await loggedSecrets(n3, secrets), secrets)
+    for (const machine of [n1, n2]) assert.deepEqual(await loggedSecrets(machine, secrets), [])
+    assert.deepEqual(await secretsOn(n3), secrets)
+  })
+  await world.step('An upgrade from release 0.11 adds no secret', () =>
+    sendsNoSecret('s| package: /root[^,]*,||', [n3]),
+  )
   await world.step('The dry run warns, and names a line of sudoers that exempts the user', async () => {
     const warning = await dryRun()
     const line = /sudo LOGS .* last line of sudoers:\n +(.+)/.exec(warning)?.[1] ?? assert.fail(warning)

@@ -18,9 +18,16 @@ export const npmPackage = `raft-sidecar-${version}.tgz`
 /** Release 0.9 was the last with runbooks. */
 export const runbooksVersion = versionOfRelease['0.9.0']
 
+/** The commit of release 0.11, whose agent must be sent every secret. */
+export const lastWithoutKeep = 'c3808a6e'
+
 /** Returns the path of the file. */
 export function debOf(clusterVersion: number): Promise<string> {
-  return cached(releaseOf(clusterVersion), '.deb', ['run', 'package'])
+  return debOfCommit(releaseOf(clusterVersion))
+}
+
+export function debOfCommit(commit: string): Promise<string> {
+  return cached(commit, '.deb', ['run', 'package'])
 }
 
 export function npmPackageOf(clusterVersion: number): Promise<string> {

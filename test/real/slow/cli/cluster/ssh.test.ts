@@ -25,6 +25,10 @@ options=$*
 unset SUDO_USER
 cd "\${0%/*}"
 while [ "$1" != -- ]; do shift; done
+case $options in
+  '-G -- jump'*) echo proxyjump bastion; exit ;;
+  -G*) exit ;;
+esac
 echo Authorised use only >&2
 case $2 in
   off) printf 'channel 0: open failed: No route to host\\r\\nstdio forwarding failed\\r\\n' >&2; exit 255 ;;
@@ -37,7 +41,7 @@ case $2 in
     [ $2 = shared-freezes ] && echo '@raft-sidecar 0'
     wait ;;
   jump*) case $options in
-    *BatchMode*) [ "$SSH_ASKPASS_REQUIRE" = force ] && "$SSH_ASKPASS" 'Enter passphrase:'; echo "$2 at once" >>questions ;;
+    *BatchMode*) echo $2 >>ended; [ "$SSH_ASKPASS_REQUIRE" = force ] && "$SSH_ASKPASS" 'Enter passphrase:'; echo "$2 at once" >>questions ;;
     *) echo "$2 asks" >>questions; sleep 0.2; echo "$2 has its answer" >>questions ;;
     esac ;;
   logged*) export SUDO_USER=no-such-user; mkfifo $$.in $$.out; exec 3<&0
@@ -97,6 +101,15 @@ describe('a session', { skip }, () => {
     assert.deepEqual(readdirSync(join(directory, 'a')), [])
   })
 
+  it('ends when a block of an upload cannot be saved', async (t) => {
+    const file = join(await fakeSsh(t), 'file')
+    writeFileSync(file, randomBytes(700_000))
+    const session = await SshSession.open('a', false)
+    t.after(() => session.close())
+    await session.run('mount -t tmpfs -o size=300k tmpfs /var/cache')
+    await assert.rejects(session.upload(file, 'file'), /No space left/)
+  })
+
   it('names the cause of a failed login, and whether the machine is on', async (t) => {
     await fakeSsh(t)
     await assert.rejects(SshSession.open('off', false), { message: /^channel.*No route to host/, answers: false })
@@ -104,11 +117,12 @@ describe('a session', { skip }, () => {
     await assert.rejects(SshSession.open('password', false), { message: /sudo without a password/, answers: true })
   })
 
-  it('lets the questions of a jump host come one at a time', async (t) => {
+  it('lets the questions of a jump host come one at a time, and ends only one login there', async (t) => {
     const directory = await fakeSsh(t)
-    await connect(t, ['jump1', 'jump2'])
+    await connect(t, ['a', 'jump1', 'jump2'])
     const expected = 'jump1 asks\njump1 has its answer\njump2 asks\njump2 has its answer\n'
     assert.equal(readFileSync(join(directory, 'questions'), 'utf8'), expected)
+    assert.equal(readFileSync(join(directory, 'ended'), 'utf8'), 'jump1\n')
   })
 
   it('gives up a login, although a shared connection keeps the pipes open', async (t) => {
@@ -232,7 +246,7 @@ it('only the secrets that a step needs travel', { skip: skip || (!processor && '
   assert.match(String(report.settings.APP_WEBHOOK_URL), /^https:\/\/app:8\/<hidden:\w+>\?<hidden:\w+>$/)
   assert.deepEqual([report.settings.ZONE, report.settings.TZ, report.secrets.files.TLS_CA], ['a', 'UTC', 'public'])
   assert.equal(report.handedToken, report.secrets.tokens[0]?.token)
-  assert.match((await machines.sudoWarnings()).join(), /^Warning for n1: Cannot find out .* of no-such-user/)
+  assert.match((await machines.sudoWarnings(['n1'])).join(), /^Warning for n1: Cannot find out .* of no-such-user/)
   const source = { kind: 'recover', old: null, without: [] } as const
   await machines.tryOut({ on: 'n1', source, settings: { APP_WEBHOOK_URL: 'https://app/hush-trial' } })
   const step = { on: 'n1', what: '', action: { type: 'hand-over', token: String(report.handedToken) } } as const

@@ -1,0 +1,131 @@
+// Which secrets travel, through which machines, and whether the warning about sudo's log names exactly those machines.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { carriesSecrets, withKeepWords } from '../../../../src/cli/cluster/kept-secrets.ts'
+import type { MachineAction } from '../../../../src/cli/cluster/plan/plan.ts'
+import { succeeds } from '../model/founded.ts'
+import { reportOf } from '../model/report.ts'
+import { type Command, Site } from '../model/site.ts'
+import { Wire } from '../model/wire.ts'
+
+/** The model's releases, of which only the later one has an agent that knows "keep". */
+const [earlier, later] = [10, 11]
+const all = ['n1', 'n2', 'n3']
+const nothing = { machines: [], secrets: [] }
+
+async function foundedWith(release: number): Promise<Site> {
+  const site = new Site()
+  site.add(3)
+  site.draft.release = release
+  site.draft.settings = { APP_WEBHOOK_URL: 'https://app/hush-path?hush-query' }
+  site.draft.afterBackup = 'hush-script'
+  await succeeds(site, { new: true })
+  await succeeds(site)
+  site.wire = Object.assign(new Wire(), { warns: true })
+  return site
+}
+
+async function travelled(site: Site, command: Command = {}) {
+  const { output, changes } = await succeeds(site, command)
+  const { exposed, log } = site.wire as Wire
+  assert.notEqual(changes, '')
+  const machines = [...exposed].sort()
+  assert.deepEqual((output.match(/(?<=sudo LOGS on )\w+/g) ?? []).sort(), machines)
+  return { machines, secrets: [...new Set(log.match(/hush-[\w-]+/g))].sort() }
+}
+
+function heldBy({ world }: Site) {
+  return world.machines.map(({ secrets, handedToken, afterBackup, settings }) => ({
+    secrets,
+    handedToken,
+    afterBackup,
+    url: settings.APP_WEBHOOK_URL,
+  }))
+}
+
+test('an upgrade, a changed setting, a restart and a restore send no secret, and every machine keeps its own', async () => {
+  const site = await foundedWith(earlier)
+  site.draft.certificates = 1
+  await succeeds(site)
+  const before = heldBy(site)
+  site.draft.release = later
+  assert.deepEqual(await travelled(site), nothing)
+  site.draft.settings.ZONE = 'a'
+  assert.deepEqual(await travelled(site), nothing)
+  assert.deepEqual(await travelled(site, { restart: true }), nothing)
+  site.draft.settings.ZONE = 'b'
+  assert.deepEqual(await travelled(site, { verb: 'restore' }), nothing)
+  assert.deepEqual(heldBy(site), before)
+})
+
+test('a rollback to an agent without "keep" sends the secrets after a warning', async () => {
+  const site = await foundedWith(later)
+  const before = heldBy(site)
+  site.draft.release = earlier
+  assert.match((await site.run({ declines: true })).output, /sudo LOGS/)
+  assert.doesNotMatch(String(site.wire?.log), /hush/)
+  assert.deepEqual((await travelled(site)).machines, all)
+  assert.deepEqual(heldBy(site), before)
+})
+
+test('while a machine is held back, the secrets travel only through that machine', async () => {
+  const site = await foundedWith(earlier)
+  const before = heldBy(site)
+  site.draft.release = later
+  site.draft.entry('n2').release = earlier
+  site.draft.settings.ZONE = 'a'
+  assert.deepEqual((await travelled(site)).machines, ['n2'])
+  delete site.draft.entry('n2').release
+  assert.deepEqual(await travelled(site), nothing)
+  assert.deepEqual(heldBy(site), before)
+})
+
+test('a rotation sends only the new secret, and retiring the old one sends none', async () => {
+  const site = await foundedWith(later)
+  for (const name of ['secret', 'application', 'APP_SECRET']) {
+    const fresh = `hush-${name}-${site.outcomes.length}`
+    assert.deepEqual(await travelled(site, { rotate: name }), { machines: all, secrets: [fresh] })
+    if (name !== 'secret') assert.deepEqual(await travelled(site, { retire: name }), nothing)
+    for (const { secrets } of heldBy(site))
+      assert.deepEqual(JSON.stringify(secrets).match(RegExp(`hush-${name}-\\d+`, 'g')), [fresh])
+  }
+})
+
+test('a new machine gets the secrets from one other machine', async () => {
+  const site = await foundedWith(later)
+  site.add()
+  assert.deepEqual((await travelled(site)).machines, ['n1', 'n4'])
+  assert.deepEqual(heldBy(site)[3], heldBy(site)[0])
+})
+
+test("a listener's URL travels only in its new parts, and a script that has left the file is removed", async () => {
+  const site = await foundedWith(later)
+  const url = 'https://other/hush-path?hush-new'
+  site.draft.settings.APP_WEBHOOK_URL = url
+  site.draft.afterBackup = null
+  assert.deepEqual(await travelled(site), { machines: all, secrets: ['hush-new'] })
+  for (const held of heldBy(site)) assert.deepEqual([held.url, held.afterBackup], [url, null])
+})
+
+test('a new certificate counts as a secret only if its file holds a key', async () => {
+  const site = await foundedWith(later)
+  const { settings, secrets, installed } = site.machine('n1')
+  const report = { ...reportOf(site.world, site.machine('n1'), { readsOld: false, dials: null }), canKeepSecrets: true }
+  const carries = (TLS_CERT: string) => {
+    const setup = { package: installed, settings, secrets: { ...secrets, files: { TLS_CERT } }, afterBackup: null }
+    return carriesSecrets(withKeepWords({ type: 'set-up', setup } as MachineAction, { report }))
+  }
+  const texts = ['public', 'public\n-----BEGIN EC PRIVATE KEY-----\nhush', `public\n<hidden:${'0'.repeat(64)}>`]
+  assert.deepEqual(texts.map(carries), [false, true, true])
+})
+
+test('a step changes nothing if a secret that it should keep has gone since the report', async () => {
+  const site = await foundedWith(later)
+  site.draft.settings.ZONE = 'a'
+  const betweenStages = () => {
+    for (const machine of site.world.machines) machine.afterBackup = null
+  }
+  await assert.rejects(site.run({}, { betweenStages }), /have changed while the command ran: afterBackup is gone/)
+  for (const { settings } of site.world.machines) assert.equal(settings.ZONE, undefined)
+})
