@@ -262,9 +262,12 @@ test('saves wait while the copy fails, and continue once it succeeds', async () 
   const saved = save(entries(13, 13, 1))
   assert.deepEqual([guard.lost?.cause, await isPending(saved)], ['not-copied', true])
   assert.equal(disk.files().has(`${paths.openSegment}.copy.tmp`), false)
+  const failedRead = assert.rejects(guard.hangIfLost(new Error('other damage')), /other damage/)
+  assert.equal(await isPending(failedRead), true)
   disk.before = () => {}
   await pass(30_000)
-  await saved
+  assert.equal(await isPending(failedRead), false)
+  await Promise.all([saved, failedRead])
   await assertSurvivesPowerCut(disk, 13)
 })
 
@@ -391,4 +394,14 @@ test('a shortened segment does not stop a node that keeps past segments', async 
   await keepPast()
   assert.deepEqual([failures, guard.lost?.path], [[], first])
   assert.deepEqual(ids(await readPast()), ids(entries(1, 5, 1)))
+})
+
+test('a save that waits for a copy does not complete when the storage closes without that copy', async () => {
+  const { disk, paths, save, pass, storage, seen } = await filled()
+  disk.take(paths.openSegment)
+  seen.isOwner = false
+  await pass(2000)
+  const saved = save(entries(13, 13, 1))
+  await storage.close()
+  assert.equal(await isPending(saved), true)
 })

@@ -139,11 +139,11 @@ export class FileGuard implements FileAccidents {
     return { ...disk, open }
   }
 
-  /** Rejects with the error of a read, unless a lost file explains it. The promise then never settles. */
+  /** Rejects with the error of a read, but not while a file is lost, which may explain it. */
   async hangIfLost(error: unknown): Promise<never> {
     await this.checkAll()
-    if (this.#lost.size === 0) throw error
-    return await new Promise<never>(() => {})
+    while (this.#lost.size > 0) await this.#nextChange()
+    throw error
   }
 
   /** Ends the checks, and closes the files. */
@@ -237,7 +237,8 @@ export class FileGuard implements FileAccidents {
   async #forget(entry: Entry): Promise<void> {
     if (this.#entries.get(entry.path) !== entry) return
     this.#entries.delete(entry.path)
-    if (entry.loss === 'not-copied') this.#setLoss(entry, null)
+    // At a stop, the file is still needed, so the syncs that wait for it must never complete.
+    if (entry.loss === 'not-copied' && this.#state !== 'closed') this.#setLoss(entry, null)
     await entry.file?.release()
   }
 
