@@ -301,6 +301,11 @@ export const excusedOutcomes = {
     what: 'A node that restarts may say `waiting` of a command that its listener has.',
     guarantees: ['a node that was just killed may have forgotten a delivery.'],
   },
+  'file not yet back': {
+    files: ['member.ts'],
+    what: 'A deletion is undone if the process ends before its copy has the name. No file is shortened.',
+    guarantees: ['That does not cover a node that is killed before then, a shortened file'],
+  },
 } satisfies Record<string, Exemption>
 
 export type Excuse = keyof typeof excusedOutcomes

@@ -122,7 +122,7 @@ export class Majorities {
     const { world, profile } = this.#site
     const { disk, storage } = member
     if (disk.hungUntilMs > world.nowMs) this.note(member, 'hung disk')
-    if (disk.wasFilled && storage?.isFull) this.note(member, 'full disk')
+    if ((disk.wasFilled && storage?.isFull) || storage?.accidents?.lost) this.note(member, 'full disk')
     const syncMs = profile.syncMs * disk.slowness + disk.tailChance * tailMs + syncedBytes / disk.bytesPerMs
     if (syncMs > profile.syncMs) slowMs.set(syncMs, world.nowMs)
   }

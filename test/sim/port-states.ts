@@ -14,6 +14,14 @@ export class StorageState {
     return this.#storage.isFull
   }
 
+  get accidents(): NonNullable<Storage['accidents']> | null {
+    return this.#storage.accidents ?? null
+  }
+
+  get isNewestSnapshotDestroyed(): boolean {
+    return this.#storage.isNewestSnapshotDestroyed === true
+  }
+
   get savedCommitIndex(): Storage['savedCommitIndex'] {
     return this.#storage.savedCommitIndex
   }

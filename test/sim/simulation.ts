@@ -18,6 +18,7 @@ import type { SnapshotCounts } from './invariants/snapshots.ts'
 import { followAdvice } from './listeners/advice.ts'
 import { ListenerOperator } from './listeners/operator.ts'
 import { checkQuietListeners } from './listeners/quiet.ts'
+import { Cleaner } from './lost-files/cleaner.ts'
 import type { Member } from './member.ts'
 import type { SituationCounts } from './model/findings.ts'
 import { Nemesis } from './nemesis.ts'
@@ -81,6 +82,7 @@ class Simulation {
   readonly #releases: Releases | null
   readonly #deviation: Deviation | null
   readonly #customers: Customers | null
+  readonly #cleaner: Cleaner | null
 
   constructor(world: World, profile: Profile) {
     const site = new Site(world, profile)
@@ -100,6 +102,7 @@ class Simulation {
     this.#releases = profile.app?.machine?.isUpgraded ? new Releases(site) : null
     this.#deviation = profile.app?.deviation ? new Deviation(site, profile.app) : null
     this.#customers = profile.hasErasures ? new Customers(site) : null
+    this.#cleaner = profile.losesFiles ? new Cleaner(site) : null
   }
 
   run(): void {
@@ -112,6 +115,7 @@ class Simulation {
     this.#releases?.start()
     this.#deviation?.start()
     this.#customers?.start()
+    this.#cleaner?.start()
     if (this.#profile.app !== null) void new Inspector(this.#site).run()
     if (this.#profile.listener !== null) void new ListenerOperator(this.#site).run()
     this.#world.run(safetyMs, () => false)
@@ -119,6 +123,7 @@ class Simulation {
     if (this.#world.violation === null && !aftermath.hasBegun) this.#live()
     if (this.#world.violation === null && !aftermath.hasBegun) this.#checkHistory()
     if (aftermath.hasBegun) this.#awaitAlarms()
+    this.#cleaner?.complete()
     for (const { owner } of this.#members) owner?.die()
   }
 

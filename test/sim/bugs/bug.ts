@@ -21,6 +21,8 @@ export interface PlantedBug {
   readonly needsErasures?: boolean
   /** Only histories with large values reach the bug. All other bugs are hunted without them. */
   readonly needsLargeValues?: boolean
+  /** Only histories that delete files reach the bug. All other bugs are hunted without that. */
+  readonly needsLostFiles?: boolean
   /** Only worst days reach the bug. */
   readonly needsWorstDay?: boolean
   /** Only whole-stack histories with all these parts reach the bug. */

@@ -14,6 +14,7 @@ import { instanceBugs } from './instances.ts'
 import { jobBugs } from './jobs.ts'
 import { largeFileBugs } from './large-files.ts'
 import { listenerBugs } from './listeners.ts'
+import { lostFileBugs } from './lost-files.ts'
 import { nodeApplyingBugs } from './node/applying.ts'
 import { nodeDiskBugs } from './node/disk.ts'
 import { nodeLoopBugs } from './node/loop.ts'
@@ -52,6 +53,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...raftBugs,
   ...storageBugs,
   ...largeFileBugs,
+  ...lostFileBugs,
   ...storeBugs,
   ...jobBugs,
   ...workflowBugs,

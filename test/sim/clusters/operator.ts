@@ -131,7 +131,7 @@ export class Operator {
       const directory = machine.nextDirectory
       const { nodeId: name, address: peerAddress } = machine
       const identity = { cluster: clusterName, name, peerAddress, incarnation: machine.randomId() }
-      const held = { disk: disk as NestedDisk, directory, mayGoOn: () => {} }
+      const held = { disk: disk as Disk as NestedDisk, directory, mayGoOn: () => {} }
       const after = await beginCluster(beginning.plan, {
         held,
         identity,

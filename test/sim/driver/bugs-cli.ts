@@ -66,10 +66,13 @@ function groundsOf(bug: Prey): { readonly only: readonly Selection[]; readonly w
     listeners: bug.needsListeners,
     erasures: bug.needsErasures,
     'large-values': bug.needsLargeValues,
+    'lost-files': bug.needsLostFiles,
   }
   const only = (Object.keys(needs) as (keyof typeof needs)[]).filter((name) => needs[name])
-  const unneeded = (['fleets', 'sessions', 'erasures', 'large-values'] as const).filter((name) => !needs[name])
-  const hasClusters = !needs.instances && !needs.listeners && !needs.erasures && !needs['large-values']
+  const unneeded = (['fleets', 'sessions', 'erasures', 'large-values', 'lost-files'] as const).filter(
+    (name) => !needs[name],
+  )
+  const hasClusters = only.every((name) => ['fleets', 'sessions', 'workflows'].includes(name))
   return {
     only,
     without: [

@@ -1,5 +1,6 @@
 // The kinds of seed that the command lines can select, and that planted bugs can need.
 
+import { losesFiles } from '../lost-files/cleaner.ts'
 import { drawProfile, fleetSeedStep, sessionSeedStep, workflowSeedStep } from '../profile.ts'
 import { type AnyFaultKind, kindOfSeed, statusSeedStep } from '../seed.ts'
 import { drawPlan, hasPart, type Part } from '../whole/plan.ts'
@@ -53,6 +54,10 @@ export const selections = {
     what: 'whose logs reach their limits in bytes',
     test: (seed, without) =>
       ['small', 'full'].includes(kindOfSeed(seed, without)) && drawProfile(seed).hasLargeValues === true,
+  },
+  'lost-files': {
+    what: 'in which a script deletes the files of running nodes',
+    test: (seed, without) => ['small', 'full'].includes(kindOfSeed(seed, without)) && losesFiles(seed),
   },
   status: {
     what: 'that also check the status under lasting faults',

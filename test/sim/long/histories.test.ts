@@ -10,7 +10,7 @@ import { sessionSituations } from '../model/findings.ts'
 import { drawProfile, fleetSeedStep, sessionSeedStep } from '../profile.ts'
 import type { Report } from '../worker.ts'
 
-const without = ['small', 'whole-stack', 'worst-day', 'erasures'] as const
+const without = ['small', 'whole-stack', 'worst-day', 'erasures', 'lost-files'] as const
 
 /**
  * Seeds that run twice, in any process and after any other seeds. They install several snapshots each, which few other

@@ -205,6 +205,15 @@ const erasureSituations = [
   'replaced state deleted for an erasure',
 ] as const
 
+export const lostFileSituations = [
+  'segment put back',
+  'snapshot put back',
+  'metafile put back',
+  'side file put back',
+  'copy of a file failed',
+  'power cut just after a copy',
+] as const
+
 export const situations = [
   ...sessionSituations,
   ...backlogSituations,
@@ -212,6 +221,7 @@ export const situations = [
   ...instanceSituations,
   ...listenerSituations,
   ...erasureSituations,
+  ...lostFileSituations,
   'majority lost its data',
   'disk went back',
   'node that went back accepted',

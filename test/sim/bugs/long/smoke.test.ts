@@ -17,6 +17,7 @@ const smoke = [
   'log keeps entries of any size',
   'large file: buffer reused before its chunk has left',
   'large file: shortened while it is sent',
+  'lost file: syncs do not wait for the copy',
   'commands lost after a restore',
   'member with an emptied disk accepted',
   'lost acknowledgement never corrected',
