@@ -189,7 +189,7 @@ export const storageBugs: readonly PlantedBug[] = [
     ...bug(
       'newest snapshot is the one that was named last',
       'server/storage/snapshots/snapshot-store.ts',
-      'if (this.#stored.at(-1) === lastIncluded) this.#newest = verified',
+      'if (this.#stored.at(-1)?.index === lastIncluded.index) this.#newest = verified',
       'this.#newest = verified',
     ),
     directed:
