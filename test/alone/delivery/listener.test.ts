@@ -353,3 +353,17 @@ test('a crash that sets delivery back to position 0 says missed only on a shorte
     assert.deepEqual(route.calls, [isShortened ? 'missed 0: 4 5 6' : '2: 4 5 6'])
   }
 })
+
+test('a node that loses every race for a shared database does not add up its dumps to a warning', async () => {
+  const { log, route, clock, start } = setUp(6)
+  const listener = await start()
+  for (const index of [7, 8, 9]) {
+    // A dump is loaded, and another node refills the database before this node's second request arrives.
+    const positions = [2, index]
+    route.answer = () => [409, JSON.stringify({ position: positions.shift() })]
+    log.append(command(index))
+    listener.commit(index)
+    await clock.settle()
+    assert.deepEqual([listener.blocked, listener.acknowledgedIndex], [null, index])
+  }
+})

@@ -53,6 +53,7 @@ export function judgeListenerAnswer(answer: HookAnswer, unixMs: number): Listene
 
 /** Interprets a listener's answer to a probe. A 2xx means that the listener saves no position. */
 export function judgeProbeAnswer(answer: HookAnswer, unixMs: number): ListenerOutcome {
+  if (answer.status === 500) return unavailable(answer, unixMs, ' to a probe')
   if (answer.status !== 400 && answer.status !== 422) return judgeListenerAnswer(answer, unixMs)
   const next = 'Let it accept a request whose `commands` is empty, or remove APP_WEBHOOK_PROBE'
   return unavailable(answer, unixMs, ` to a probe. ${next}`)

@@ -82,6 +82,8 @@ function withCause(problem: FoundProblem, listener: ListenerStatus, status: Node
 function deliveryProblem(whose: string, listener: ListenerStatus, status: NodeStatus): FoundProblem | null {
   const { blocked, isDown, isHealthy, unansweredMs, lagMs, deliveredIndex } = listener
   const { clusterVersion, upgradeWaitsFor, commitIndex, leader } = status
+  // Only barriers wait for a probe. Commands may still arrive.
+  if (blocked !== null && blocked === listener.probeFailure) return probeProblem(whose, blocked, listener)
   if (blocked !== null)
     return warning(
       'listener-failing',
@@ -101,12 +103,16 @@ function deliveryProblem(whose: string, listener: ListenerStatus, status: NodeSt
   if (listener.isStarving)
     return warning('listener-failing', `${whose} has answered so late that requests timed out.`, null)
   const keepsUp = (lagMs !== null && lagMs < maxLagMs) || deliveredIndex >= commitIndex || leader === null
-  if (keepsUp && listener.probeFailure !== undefined) {
-    const what = `${whose} has failed a probe, so its position is unconfirmed: ${sentence(listener.probeFailure)}`
-    return warning('listener-failing', what, isDown ? startIfStopped : null)
-  }
+  if (keepsUp && listener.probeFailure !== undefined) return probeProblem(whose, listener.probeFailure, listener)
   if (keepsUp && !listener.isStuck) return null
   const state = lagMs === null ? 'has not caught up since its node started' : 'is behind'
   const what = `${whose} ${state}. It has every command through index ${deliveredIndex}. ${kept}`
   return { ...warning('listener-behind', what, null), ageMs: lagMs ?? 0 }
+}
+
+function probeProblem(whose: string, failure: string, { isDown, lastAnswer }: ListenerStatus): FoundProblem {
+  const what = `${whose} has failed a probe, so its position is unconfirmed: ${sentence(failure)}`
+  // The failure of a 400 or a 422 has this advice already.
+  const ofCrash = 'If it cannot handle a request whose `commands` is empty, remove APP_WEBHOOK_PROBE.'
+  return warning('listener-failing', what, isDown ? startIfStopped : lastAnswer?.status === 500 ? ofCrash : null)
 }

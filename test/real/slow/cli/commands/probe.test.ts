@@ -10,11 +10,11 @@ import { startServer } from '../../../../tools/delivery/test-server.ts'
 const empty = { position: 0, positionTimestamp: null, rows: [] as unknown[] }
 
 async function startCluster(t: TestContext, env: Readonly<Record<string, string>> = {}) {
-  const listeners = { databases: { n1: empty, n2: empty, n3: empty }, refusesProbes: false }
+  const listeners = { databases: { n1: empty, n2: empty, n3: empty }, refusal: 0 }
   const server = await startServer(({ method }, body, response) => {
     if (method === 'GET') return void response.end()
     const { node, after, commands, probe } = JSON.parse(String(body))
-    if (probe && listeners.refusesProbes) return void response.writeHead(400).end('No commands')
+    if (probe && listeners.refusal > 0) return void response.writeHead(listeners.refusal).end('No commands')
     const { rows, ...saved } = listeners.databases[node]
     if (after !== saved.position) return void response.writeHead(409).end(JSON.stringify(saved))
     const { index: position, timestamp: positionTimestamp } = commands.at(-1)
@@ -37,14 +37,22 @@ async function startCluster(t: TestContext, env: Readonly<Record<string, string>
   await run('propose 1 --wait delivered --timeout 60s')
   const dump = listeners.databases.n2
   await run('propose 2 --wait delivered --timeout 60s')
-  return { listeners, run, dump }
+  return { listeners, run, dump, cluster }
 }
 
-test('with a health check, a loaded dump is refilled without any call', async (t) => {
-  const { listeners, dump } = await startCluster(t, { APP_HEALTH: '/healthz' })
+test('with a health check, a loaded dump is refilled without any call, and a crash at a probe is named as such', async (t) => {
+  const { listeners, dump, cluster } = await startCluster(t, { APP_HEALTH: '/healthz' })
   listeners.databases.n2 = dump
   await until('the refill', () => listeners.databases.n2.rows.length === 2)
   assert.deepEqual(listeners.databases.n2.rows, [1, 2])
+
+  listeners.refusal = 500
+  await cluster.kill('n2')
+  cluster.start('n2')
+  const problem = await until('the warning', async () =>
+    (await cluster.status('n2'))?.problems.find(({ member, what }) => member === null && what.includes('answered 500')),
+  )
+  assert.match(`${problem.what} ${problem.next}`, /has failed a probe.* to a probe.*remove APP_WEBHOOK_PROBE/)
 })
 
 test('`status --wait --delivered` never succeeds over a stale database, and says why a probe fails', async (t) => {
@@ -54,7 +62,7 @@ test('`status --wait --delivered` never succeeds over a stale database, and says
     assert.doesNotMatch((await run('status --wait --delivered')).stdout, /untested/)
     assert.deepEqual(listeners.databases.n2.rows, [1, 2])
   }
-  listeners.refusesProbes = true
+  listeners.refusal = 400
   await until('the refusal', async () =>
     /Gave up waiting: .*400 "No commands" to a probe/.test((await run('status --wait 1s --delivered', 1)).stderr),
   )
