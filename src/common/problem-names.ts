@@ -114,8 +114,8 @@ export const problemNames = [
    *
    * If the copy has failed on a full disk, free some space. The node then continues within a minute.
    *
-   * If the other members still write, stop this node, run `raft-sidecar reset` there, and start it. Otherwise stop no
-   * node. Run `raft-sidecar snapshot FILE` on every member, and
+   * If the other members still write after a minute, stop this node, run `raft-sidecar reset` there, and start it.
+   * Otherwise stop no node. Run `raft-sidecar snapshot FILE` on every member, and
    * [restore](../operate/disasters.md#restore-a-backup) the backup with the highest entry. Commands that no listener
    * and no snapshot has may be lost.
    */

@@ -25,7 +25,7 @@ export function accidentProblems(id: string, disk: DiskStatus, status: NodeStatu
 
 function remedyFor(id: string, status: NodeStatus): string {
   if (othersHaveEverything(status))
-    return `The other members have every write. Stop ${id}, run \`raft-sidecar reset\` there, and start it.`
+    return `Wait a minute, because the other members may not have noticed the same accident yet. If this advice then still stands, stop ${id}, run \`raft-sidecar reset\` there, and start it.`
   return 'Stop no node, because its memory may be the last copy. Run `raft-sidecar snapshot FILE` on every member, and restore the backup with the highest entry. Commands that no listener and no snapshot has may be lost.'
 }
 

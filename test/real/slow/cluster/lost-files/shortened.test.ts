@@ -60,7 +60,7 @@ test('one member is reset after a truncation, and all members are restored from 
   const [healthy, other] = cluster.sidecars.filter((node) => node !== hit) as [SidecarProcess, SidecarProcess]
   await scene.underLoad(async () => {
     for (const path of filesOf(hit, '.segment')) copyAndTruncate(path)
-    const advice = `The other members have every write. Stop ${hit.id}, run \`raft-sidecar reset\` there, and start it.`
+    const advice = `Wait a minute, because the other members may not have noticed the same accident yet. If this advice then still stands, stop ${hit.id}, run \`raft-sidecar reset\` there, and start it.`
     assert.match(await advises(scene, hit, advice), /destroyed \S+\.segment /)
   })
   await scene.writeSome(healthy, 3)
