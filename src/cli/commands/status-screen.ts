@@ -277,7 +277,8 @@ function listenerCell(state: ReturnType<typeof listenerState>, lagMs: number | n
 }
 
 /** Returns the cell FREE DISK of the member table: the free space, or the disk's fault. */
-function freeDisk({ isFull, isStalled, room }: Status['disk']): string {
+function freeDisk({ isFull, isStalled, room, lostFile }: Status['disk']): string {
+  if (lostFile) return 'FILE LOST'
   if (isFull) return 'FULL'
   if (isStalled) return 'NO ANSWER'
   return room === null ? '-' : size(room.freeBytes)

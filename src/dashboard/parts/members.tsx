@@ -135,7 +135,8 @@ function logOf({ lag, lagMs, snapshotPercent }: ShownMember) {
   return isNoticeable(lagMs) ? `${count(lag)} entries, ${duration(lagMs)} behind` : 'up to date'
 }
 
-function diskOf({ disk: { isFull, isStalled, room, syncMs } }: NonNullable<ShownMember['report']>) {
+function diskOf({ disk: { isFull, isStalled, room, syncMs, lostFile } }: NonNullable<ShownMember['report']>) {
+  if (lostFile) return <Badge tone="critical">file lost</Badge>
   if (isFull || isStalled) return <Badge tone="critical">{isFull ? 'full' : 'does not answer'}</Badge>
   return `${room === null ? 'unknown' : `${byteSize(room.freeBytes)} free`}${syncMs === null ? '' : `, ${duration(syncMs)} per write`}`
 }

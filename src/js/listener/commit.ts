@@ -24,6 +24,9 @@ export interface ListenerBatch {
 /** Returns the commands that follow the saved position. If none do, it throws, which rolls the transaction back. */
 export type TakeBatch = (saved: SavedPosition) => ListenerBatch
 
+const unsaved =
+  '`commit` has not saved the position. Save the one that `take` returns, and check your data: each retry applies the batch again'
+
 type Commit = (take: TakeBatch) => unknown
 
 interface Attempt {
@@ -44,8 +47,7 @@ export async function commitBatch(
 
   // Only a second read tells a forgotten position from a conditional update that has lost against another request.
   const { saved } = await attempt(commit, null).catch((error: unknown) => Promise.reject(failure?.error ?? error))
-  if (saved.position === after)
-    throw failure?.error ?? new Error('`commit` has not saved the position. Save the one that `take` returns')
+  if (saved.position === after) throw failure?.error ?? new Error(unsaved)
   return failure === null && saved.position >= batch.position ? { status: 204 } : { status: 409, body: saved }
 }
 

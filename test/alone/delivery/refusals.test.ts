@@ -27,7 +27,11 @@ function restored(other: keyof typeof others, changes: object = {}) {
 }
 
 function refusal(position: number, source = restored('working')): string {
-  return whyRefused(position, { source, place: { renumberedAfter: 0, renumberedThrough: 0 }, commitIndex: 1010 })
+  return whyRefused(position, {
+    source,
+    place: { position: 1008, renumberedAfter: 0, renumberedThrough: 0 },
+    commitIndex: 1010,
+  })
 }
 
 test('a position below the kept commands gets a copy or a later dump first, and the repeat of the restore last', () => {
@@ -57,6 +61,14 @@ test('a backup without a log fits one position, and a compacted log claims no ra
   const compacted = refusal(49, restored('wrong', { kept: null, firstIndex: 1005 }))
   assert.match(compacted, /from before the restore or the recovery, or from another history/)
   assert.doesNotMatch(compacted, /fits|too old/)
+})
+
+test('a cluster that began empty suggests an empty database, and names the position that the runbook needs', () => {
+  const source = restored('wrong', { beginning: { index: 1000, isEmpty: true }, kept: null })
+  assert.match(
+    refusal(49, source),
+    /keep a dump.* start with an empty database\. The highest position that fits is 1008\./,
+  )
 })
 
 test('no advice copies a database while all others are known to be wrong, and none is cut off on its way to a peer', () => {

@@ -30,7 +30,9 @@ export function whyRefused(position: number, { source, place, commitIndex, check
   }
   const isOutsideLog = isBeforeLog || position > commitIndex
   const misfit: Misfit = positions !== null && isOutsideLog ? misfitOf(position, positions) : 'inside'
-  const otherwise = misfit === 'below' ? repeatTheRestore(position) : null
+  const highest = `The highest position that fits is ${place.position}`
+  const withoutRange = beginning.isEmpty ? `If this cluster is new, start with an empty database. ${highest}` : highest
+  const otherwise = misfit === 'below' ? repeatTheRestore(position) : positions === null ? withoutRange : null
   const why = explainMisfit(misfit, { subject: 'database', positions, copy, otherwise })
   return check === undefined ? `${state}. ${why}` : `${state}. ${check}. Otherwise ${why.replace('Its', 'its')}`
 }
