@@ -147,6 +147,17 @@ test('a snapshot can be taken after a loss, although a side file is being saved'
   assert.equal((await readSnapshot(storage))?.application, 'last copy')
 })
 
+test('the open segment and the metafile come back after two checks, also while the node writes nothing', async () => {
+  for (const file of ['openSegment', 'metafile'] as const) {
+    const { disk, paths, pass, seen } = await filled()
+    await pass(2000)
+    disk.take(paths[file])
+    await pass(2000)
+    await pass(2000)
+    assert.deepEqual(seen.putBack, [paths[file]])
+  }
+})
+
 test('one finding checks all files, and so does an orderly stop', async () => {
   for (const isStopped of [false, true]) {
     const { disk, paths, pass, storage, seen } = await filled()

@@ -11,7 +11,12 @@ export const lostFileBugs: readonly PlantedBug[] = [
   bug('lost file: copy not synced', file, 'await writer.sync()', ''),
   bug('lost file: name of the copy not synced', file, 'await disk.syncDirectory(directory)', ''),
   {
-    ...bug('lost file: segment that the log has left checked late', guard, 'file?.isActive', 'file?.hasWriter'),
+    ...bug(
+      'lost file: segment that the log has left checked late',
+      guard,
+      'file.isWrittenSinceLook ||',
+      '(file.hasWriter && file.isWrittenSinceLook) ||',
+    ),
     directed: 'test/alone/storage/file-guard.test.ts: a segment that the log has written to and left',
   },
   bug('lost file: not put back at an orderly stop', 'server/storage/storage.ts', 'await guard.checkAll()', ''),

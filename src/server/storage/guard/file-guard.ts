@@ -70,6 +70,7 @@ export class FileGuard implements FileAccidents {
   readonly #cancelTimers = new Map<'written' | 'all' | 'warning', () => void>()
   /** The number of files with a writer that are being copied. */
   #copies = 0
+  #writtenChecks = 0
   #waiting: (() => void)[] = []
   #state: 'opening' | 'guarding' | 'closed' = 'opening'
 
@@ -106,7 +107,7 @@ export class FileGuard implements FileAccidents {
       if (isNeeded(name) && !this.#entries.has(path)) await this.#hold(path)
     }
     this.#state = 'guarding'
-    this.#repeat('written', checkWrittenMs, () => this.#checkEach(({ file, loss }) => !loss && file?.isActive === true))
+    this.#repeat('written', checkWrittenMs, () => this.#checkWritten())
     this.#repeat('all', checkAllMs, () => this.checkAll())
   }
 
@@ -259,6 +260,19 @@ export class FileGuard implements FileAccidents {
     if (this.#state !== 'guarding') return
     const run = () => void check().then(() => this.#repeat(name, everyMs, check))
     this.#cancelTimers.set(name, this.#options.after(everyMs, run))
+  }
+
+  /**
+   * Checks the files that were written since their last check. The open segment and the metafile of an idle node are
+   * checked only every second time, because each check wakes a thread, which is a noticeable part of such a node's
+   * work.
+   */
+  #checkWritten(): Promise<void> {
+    const includesIdle = this.#writtenChecks++ % 2 === 0
+    return this.#checkEach(({ path, file, loss }) => {
+      if (file === null || loss !== null) return false
+      return file.isWrittenSinceLook || (includesIdle && file.hasWriter && !sideFiles.includes(this.#nameOf(path)))
+    })
   }
 
   /** One file after the other, because each operation takes one of Node's four threads. */

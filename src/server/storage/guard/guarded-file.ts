@@ -72,9 +72,8 @@ export class GuardedFile {
     return this.#writers > 0
   }
 
-  /** Whether the node writes to the file, or has done so since the last `look`. */
-  get isActive(): boolean {
-    return this.hasWriter || this.#isWrittenSinceLook
+  get isWrittenSinceLook(): boolean {
+    return this.#isWrittenSinceLook
   }
 
   /** Says what has become of the file that should be at `path`. */
