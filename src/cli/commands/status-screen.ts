@@ -89,7 +89,8 @@ export function statusScreen(status: Status, nowMs: number): string {
 
 /** Returns the text of `raft-sidecar why`: every problem in full, the lines of `evidence`, and the node's details. */
 export function whyScreen(status: Status, nowMs: number, evidence: readonly string[] = []): string {
-  const problems = joinEqualProblems(status).flatMap((problem) => [
+  // After a restore, every listener has the same long warning.
+  const problems = joinEqualProblems(status, ({ name }) => name.startsWith('listener-')).flatMap((problem) => [
     '',
     ...problemLines(problem, nowMs),
     `${' '.repeat(margin)}See ${packageDirectory}/${manualEntry(problem.name)}`,

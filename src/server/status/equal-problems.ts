@@ -17,11 +17,14 @@ const addressesAndTimes = /https?:\/\/[^\s/]+|\d{4}-\d\d-\d\dT[\d:.]+|\b\d+(\.\d
  * Merges equal problems of several members into the first one, whose message then names the other members. Keeps the
  * order.
  */
-export function joinEqualProblems(status: { readonly id: string; readonly problems: readonly Problem[] }): Problem[] {
-  const groups = new Map<string, { readonly first: Problem; readonly members: Set<string> }>()
+export function joinEqualProblems(
+  status: { readonly id: string; readonly problems: readonly Problem[] },
+  mayJoin: (problem: Problem) => boolean = () => true,
+): Problem[] {
+  const groups = new Map<string | Problem, { readonly first: Problem; readonly members: Set<string> }>()
   for (const problem of status.problems) {
     const member = problem.member ?? status.id
-    const key = keyOf(problem, member)
+    const key = mayJoin(problem) ? keyOf(problem, member) : problem
     const group = groups.get(key) ?? { first: problem, members: new Set() }
     group.members.add(member)
     groups.set(key, group)

@@ -291,7 +291,7 @@ test('`log verify` reports the file and offset of damage, and `log dump` prints 
   assert.match(
     stdout,
     new RegExp(
-      `\nDAMAGED: ${directory}/${firstSegment}, first at offset ${second}\\. .* The next start refuses this directory\\. Restore the file from a copy .*\n$`,
+      `\nDAMAGED: ${directory}/${firstSegment}, first at offset ${second}\\. .* The next start refuses this directory\\. Its newest intact snapshot is .* Restore the file from a copy .*\n$`,
     ),
   )
   const dump = await look(directory, 'dump', '--json')
