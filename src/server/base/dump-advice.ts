@@ -17,7 +17,8 @@ export const ifNoDumpFits = `see "If no dump fits" in ${runbook}`
 const verdicts: Readonly<Record<Misfit, string>> = {
   below: 'is too old, or from another history',
   above: 'is newer than the restored log, or from another history, and may be the only copy of some commands',
-  inside: 'is from another history, as with another cluster or after a disk went back, and may be the only copy of some commands',
+  inside:
+    'is from another history, as with another cluster or after a disk went back, and may be the only copy of some commands',
 }
 
 export function misfitOf(position: number, { first, last }: Positions): Misfit {
