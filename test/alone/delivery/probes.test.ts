@@ -222,3 +222,16 @@ test('a listener that echoes the position of a probe is refused, and its report 
   const listener = await start({ probes: true })
   assert.deepEqual([listener.acknowledgedIndex, listener.progress.ownPosition], [0, 2 ** 48 - 1])
 })
+
+test('once a batch has confirmed the position, an earlier failed probe no longer delays the probe of a barrier', async () => {
+  const { log, route, clock, start } = setUp(6)
+  route.answer = () => [503]
+  const listener = await start({ probes: true })
+  route.answer = () => [204]
+  log.append(command(7))
+  listener.commit(7)
+  await clock.settle()
+  listener.probeSoon()
+  await clock.advance(1000)
+  assert.deepEqual(route.calls, ['probe', '6: 7', 'probe'])
+})

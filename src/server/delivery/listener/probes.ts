@@ -83,8 +83,9 @@ export class Probes {
   confirmed(sentMs: number, by: 'probe' | 'batch'): void {
     this.#confirmedMs = sentMs
     this.#need = this.#laterNeed
-    if (by === 'batch' && this.isRefused) this.want()
-    else this.#failure = null
+    if (by === 'batch' && this.isRefused) return void this.want()
+    this.#failure = null
+    this.#retryMs = Number.NEGATIVE_INFINITY
   }
 
   /** Records that a probe has shown a position from which delivery cannot continue. */
