@@ -391,6 +391,11 @@ export class DurableStorage implements Storage {
     return first && (await readKeptCommands(first))
   }
 
+  async openFirstSnapshot(): Promise<StoredSnapshot | null> {
+    this.#checkOpen('open the first snapshot')
+    return (await this.#snapshots.find(this.identity.after.index)?.open()) ?? null
+  }
+
   /** Protects the newest snapshot within these indexes from removal until the next call. Returns its index or null. */
   holdSnapshot(within: { readonly from: number; readonly through: number } | null): number | null {
     return this.#failure || this.#closing ? null : this.#snapshots.hold(within)

@@ -201,7 +201,10 @@ export class TotalLoss {
   /** The index of each listed history must stand for the time that was asked for. */
   #chooseAtTime(histories: readonly Listed[], targets: readonly Target[]): Way | null {
     const ways = histories.flatMap((history) => {
-      const target = targets.find(({ era }) => era === this.#accounts.eraOf(history))
+      // Two backups of one history can end in the same millisecond, and that time then stands for the later entry.
+      const [target] = targets
+        .filter(({ era }) => era === this.#accounts.eraOf(history))
+        .sort((a, b) => b.index - a.index)
       if (target === undefined) return []
       const point = { index: history.end.index }
       this.#compare(this.#ask({ point }), target)

@@ -60,7 +60,7 @@ export async function startListenerSite(t: TestContext, size = 1, settings: Reco
 
     /** Returns the path of the backup. */
     async backUp(): Promise<string> {
-      return JSON.parse(await succeed(node, 'snapshot', backups, '--keep', '48', '--with-log', '--json')).path
+      return JSON.parse(await succeed(node, 'snapshot', backups, '--keep', '48', '--with-log', '--json')).file
     },
 
     /** Only the backups and the test's dumps are left afterwards. */

@@ -172,6 +172,10 @@ export class FakeStorage implements Storage {
     return []
   }
 
+  async openFirstSnapshot(): Promise<null> {
+    return null
+  }
+
   async keptCommands(): Promise<null> {
     return null
   }

@@ -6,7 +6,8 @@ import { assert } from '../../raft/assert.ts'
 import type { Entry } from '../../raft/entry.ts'
 import type { SnapshotMetadata } from '../../raft/snapshot.ts'
 import { parseStoreCommand } from '../../store/command.ts'
-import { decodeStore } from '../../store/snapshot.ts'
+import type { ListenerRecord } from '../../store/listeners.ts'
+import { decodeStore, findListeners } from '../../store/snapshot.ts'
 import { Store, type StoreResult } from '../../store/store.ts'
 import type { Tables } from '../../store/tables.ts'
 import type { CoreWith } from '../shared/core.ts'
@@ -15,7 +16,16 @@ import type { Readers } from './readers.ts'
 import type { StoreDigests } from './store-digests.ts'
 
 type Uses = CoreWith<
-  'beginning' | 'fail' | 'guard' | 'loadedKept' | 'nextTurn' | 'readLog' | 'schedule' | 'state' | 'store',
+  | 'beginning'
+  | 'fail'
+  | 'guard'
+  | 'loadedKept'
+  | 'nextTurn'
+  | 'readLog'
+  | 'restoredListeners'
+  | 'schedule'
+  | 'state'
+  | 'store',
   'clock' | 'observer' | 'storage'
 >
 
@@ -90,6 +100,11 @@ export class StoreApplier {
       await Promise.race([this.#state.loaded, this.#stopped]).catch(() => {})
   }
 
+  async #readRestoredListeners(): Promise<ListenerRecord | null> {
+    const first = await this.#core.options.storage.openFirstSnapshot()
+    return first && (await findListeners(first.store()).finally(() => first.close()))
+  }
+
   /**
    * Loads the store from the newest snapshot. The log must contain all entries after it. `isReplaced` says whether a
    * newer snapshot has arrived meanwhile, which cannot happen before the node runs. `decoded` is the store of a
@@ -104,6 +119,10 @@ export class StoreApplier {
       const isDecoded = decoded?.now.index === metadata.lastIncluded.index
       const contents = isDecoded ? decoded : await decodeStore(stored.store(), metadata, this.#core.nextTurn)
       const kept = this.#core.beginning.isEmpty || this.#isStopped ? null : await storage.keptCommands()
+      const needsRecord = kept === null && !this.#core.beginning.isEmpty && contents.listeners.members.length > 0
+      if (metadata.lastIncluded.index === this.#core.beginning.index)
+        this.#core.restoredListeners = { ...contents.listeners }
+      else if (needsRecord && !this.#isStopped) this.#core.restoredListeners ??= await this.#readRestoredListeners()
       if (isReplaced()) return
       this.#core.loadedKept = kept
       this.#core.store = new Store(digest, contents)

@@ -10,6 +10,7 @@ import { Raft } from '../../raft/raft.ts'
 import type { RaftOptions } from '../../raft/state.ts'
 import type { Input } from '../../raft/work.ts'
 import type { DueCertificate } from '../../status/certificate.ts'
+import type { ListenerRecord } from '../../store/listeners.ts'
 import type { NextTurn } from '../../store/snapshot.ts'
 import { type Digest, Store } from '../../store/store.ts'
 import type { LeaderView, Reader } from '../contract.ts'
@@ -177,6 +178,11 @@ export class Core {
    * which checks that they are still usable.
    */
   loadedKept: KeptCommands | null = null
+  /**
+   * The first snapshot's record of the last command. After the restore of a backup without kept commands, a listener
+   * continues from that command, which later snapshots no longer name. Null if it is unknown.
+   */
+  restoredListeners: ListenerRecord | null = null
   readonly #loop: Turns
   #life: NodeLife = { phase: 'new' }
   #inputs: Input[] = []

@@ -25,7 +25,9 @@ export function deliverySource(core: Core, parts: Parts): DeliverySource & Liste
     },
     get unskippedBeforeLog() {
       const command = listeners.commandBeforeLog
-      return command && lastUnskipped(core.store.listeners, command)
+      // A later skip replaces the store's record of an earlier one.
+      const restored = command && lastUnskipped(core.restoredListeners ?? core.store.listeners, command)
+      return restored && lastUnskipped(core.store.listeners, restored)
     },
     hasAllCommandsAfter: (index) => listeners.hasAllCommandsAfter(index),
     otherListeners: () => listeners.others(),

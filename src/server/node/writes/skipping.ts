@@ -20,7 +20,7 @@ import type { Routing } from './routing.ts'
 import { unskippedBefore } from './unskipped.ts'
 
 type Uses = CoreWith<
-  'beginning' | 'firstIndex' | 'kept' | 'members' | 'raft' | 'readLog' | 'receiver' | 'store',
+  'beginning' | 'firstIndex' | 'kept' | 'members' | 'raft' | 'readLog' | 'receiver' | 'restoredListeners' | 'store',
   'clock' | 'delivery' | 'storage' | 'transport'
 >
 

@@ -3,9 +3,10 @@
 
 import { since } from '../../../common/cluster-version.ts'
 import { type Entry, isCommand } from '../../raft/entry.ts'
+import { lastUnskipped } from '../../store/listeners.ts'
 import type { CoreWith } from '../shared/core.ts'
 
-type Uses = CoreWith<'beginning' | 'firstIndex' | 'kept' | 'readLog' | 'store'>
+type Uses = CoreWith<'beginning' | 'firstIndex' | 'kept' | 'readLog' | 'restoredListeners' | 'store'>
 
 const entriesPerStep = 1000
 const maxReadBytes = 1024 * 1024
@@ -30,7 +31,12 @@ export async function unskippedBefore(core: Uses, index: number): Promise<{ read
     }
     if (after > 0) return { after }
   }
-  if (kept === null) return beginning.isEmpty && core.firstIndex === beginning.index + 1 ? { after: 0 } : {}
+  if (kept === null) {
+    if (core.firstIndex !== beginning.index + 1) return {}
+    if (beginning.isEmpty) return { after: 0 }
+    const { restoredListeners: restored } = core
+    return restored?.lastCommand ? { after: lastUnskipped(restored, restored.lastCommand) } : {}
+  }
   let { after } = kept
   for (let from = 0; from < Math.min(index, kept.through + 1); ) {
     const commands = await kept.read(from, maxReadBytes)

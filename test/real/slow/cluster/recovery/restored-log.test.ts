@@ -48,6 +48,37 @@ test('a machine that joins after many snapshots continues from its dump, and an 
   })
 })
 
+/** Restores one backup, which keeps no commands. Only the returned dump fits it. */
+async function startFromBackup(t: TestContext) {
+  const site = await startListenerSite(t)
+  const dump = await site.order('a')
+  const backup = await site.backUp()
+  await site.loseMachine()
+  site.load(dump)
+  await site.restore(backup)
+  return { site, dump }
+}
+
+test('the dump of a restored backup still fits after a restart from a later snapshot', async (t) => {
+  const { site, dump } = await startFromBackup(t)
+  await site.order('b')
+  await succeed(site.node, 'snapshot')
+  await site.cluster.kill('n1', 'SIGTERM')
+  site.load(dump)
+  site.cluster.start('n1')
+  await site.assertRows(['a', 'b'])
+})
+
+test('the dump of a restored backup fits a later backup, if the only command in between was skipped', async (t) => {
+  const { site, dump } = await startFromBackup(t)
+  // A listener at an unusable position takes no command.
+  site.load({ ...dump, position: 1 })
+  const { index } = JSON.parse(await succeed(site.node, 'propose', '"poison"', '--wait', 'committed', '--json'))
+  await succeed(site.node, 'skip', `${index}`, '--timeout', '60s')
+  const backup = await site.backUp()
+  await succeed(site.node, 'restore', backup, '--replace', '--dry-run', '--listener-at', `${dump.position}`)
+})
+
 test('release 0.11 opens a restored directory, and delivers its commands', {
   skip: whyNoPreviousRelease(),
 }, async (t) => {
