@@ -94,7 +94,7 @@ describe('a listener', () => {
     'a changed body': [401, { ...good, body: JSON.stringify(batchOf(0, 2)) }],
     'a changed id': [401, withHeader('webhook-id', 'other')],
     'a signature that is not base64': [401, withHeader('webhook-signature', 'v1,%% v1, v2,a')],
-    'a timestamp that is no number': [401, withHeader('webhook-timestamp', 'now')],
+    'a timestamp that is not a number': [401, withHeader('webhook-timestamp', 'now')],
     'an old signature': [401, signed(batchOf(0, 1), { offsetMs: -310_000 })],
     'a signature from the future': [401, signed(batchOf(0, 1), { offsetMs: 3_600_000 })],
     'an aborted body': [400, { ...good, body: broken, duplex: 'half' }],
