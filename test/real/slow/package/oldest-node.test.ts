@@ -33,11 +33,10 @@ for (const name of ${JSON.stringify(libraries.map((path) => basename(path)))}) {
 }
 const parts = readdirSync('${project}/dist').filter((name) => name.endsWith('.js'))
 const source = parts.map((part) => readFileSync(\`${project}/dist/\${part}\`, 'utf8')).join('')
-const builtins = [...source.matchAll(/^var ({[^}]*}) = require\\(("node:.*")\\);$/gm)]
+const builtins = source.match(/^import {[^}]*} from "node:.*";$/gm)
 if (builtins.length < 100) throw new Error('The program loads the modules of Node.js in another way')
 // An import fails if this release lacks one of the names.
-for (const [, names, module] of builtins)
-  await import(\`data:text/javascript,\${encodeURIComponent(\`import \${names.replaceAll(':', ' as')} from \${module}\`)}\`)
+for (const line of builtins) await import(\`data:text/javascript,\${encodeURIComponent(line)}\`)
 const token = process.env.API_TOKEN
 const commands = { add: (state, by, { addJob }) => (addJob('sums', 'é'), (state.sum += by)) }
 const counter = await defineMachine({ state: () => ({ sum: 0 }), commands }).start({ token })
