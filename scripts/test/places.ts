@@ -5,7 +5,7 @@ export interface TestPlace {
   readonly option: '--slow' | '--long' | null
   /** It checks a promise that holds only while each process gets a processor in time, so it runs after all others. */
   readonly isQuiet: boolean
-  /** It mostly waits for other processes, so V8's optimiser costs more than it saves. */
+  /** It starts real processes, which may need the package or any compiled program. */
   readonly isReal: boolean
   /** The files with the same group share a process. */
   readonly group: string
