@@ -3,6 +3,7 @@
 
 import { posix } from 'node:path'
 import { checkNodeCode, checkNodeLayers } from './node-layers.ts'
+import { checkPrivateInterfaces } from './private-interfaces.ts'
 import { checkSides, nameOf } from './sides.ts'
 import { type Import, linesWith, readImports } from './source.ts'
 
@@ -38,7 +39,6 @@ const offline = [
   'storage/directory/directory-lock.ts',
   'storage/disk/disk.ts',
   'storage/disk/finder-files.ts',
-  'storage/disk/held-file.ts',
   'storage/directory/inspect-directory.ts',
   'storage/disk/node-disk.ts',
   'storage/log/record.ts',
@@ -238,6 +238,7 @@ const exceptions = [
 const filesWithFs = [
   'src/server/storage/disk/node-disk.ts',
   'src/server/storage/disk/held-file.ts',
+  'src/server/storage/disk/open-files.ts',
   'src/server/storage/directory/directory-lock.ts',
 ]
 
@@ -280,7 +281,9 @@ export function checkFile(file: string, source: string, routeFiles: readonly str
   const add = (line: number, rule: string | null) => {
     if (rule !== null) violations.push({ file, line, rule })
   }
-  for (const imported of readImports(source)) {
+  const imports = readImports(source)
+  for (const { line, rule } of checkPrivateInterfaces(file, source, imports)) add(line, rule)
+  for (const imported of imports) {
     const target = resolveTarget(file, imported.specifier)
     add(imported.line, checkEverywhere(file, imported, target))
     const folder = folderOf(file)
@@ -337,7 +340,7 @@ function checkFolder(file: string, from: string, imported: Import, target: strin
       return `${from}/ is pure: it imports no package and no node: module, such as ${specifier}`
     const fs = /^(?:node:)?fs(?:\/promises)?$/.test(specifier)
     if (from === 'storage' && fs && !filesWithFs.includes(file))
-      return `storage/ reaches ${specifier} through Disk: only ${filesWithFs.join(' and ')} import it`
+      return `storage/ reaches ${specifier} through Disk: only ${filesWithFs.join(', ')} import it`
     return null
   }
   const to = folderOf(target)

@@ -139,7 +139,7 @@ describe('the check reports', () => {
     [
       'src/server/storage/log/segment.ts',
       "import { open } from 'node:fs/promises'",
-      'storage/ reaches node:fs/promises through Disk: only src/server/storage/disk/node-disk.ts and src/server/storage/disk/held-file.ts and src/server/storage/directory/directory-lock.ts import it',
+      'storage/ reaches node:fs/promises through Disk: only src/server/storage/disk/node-disk.ts, src/server/storage/disk/held-file.ts, src/server/storage/disk/open-files.ts, src/server/storage/directory/directory-lock.ts import it',
     ],
     ['src/server/api/a.ts', "import type { Clock } from '../node/ports.ts'", 'api may not import node/ports.ts'],
     [
@@ -264,6 +264,29 @@ describe('the check accepts', () => {
   for (const [file, source] of cases) {
     it(`${source} in ${file}`, () => assert.deepEqual(checkFile(file, source), []))
   }
+})
+
+describe('a private interface', () => {
+  const rulesOf = (file: string, source: string) => checkFile(file, source).map(({ rule }) => rule.split('. ')[0])
+
+  it('is refused in the product and in its build', () => {
+    for (const file of ['src/server/sidecar/a.ts', 'scripts/build/a.ts']) {
+      for (const source of ["v8.setFlagsFromString('--x')", "import { setFlagsFromString as set } from 'node:v8'"])
+        assert.deepEqual(rulesOf(file, source), ['only engine-flags.ts sets flags of V8'])
+      for (const path of ['undici/lib/core/errors.js', '@fastify/error/index.js'])
+        for (const source of [`import x from '${path}'`, `await import('${path}')`, `require('${path}')`])
+          assert.deepEqual(rulesOf(file, source), [`${path} is inside of a package`])
+    }
+    const path = '../../node_modules/pino/lib/tools.js'
+    assert.deepEqual(rulesOf('scripts/build/a.ts', `import '${path}'`), [`${path} is inside of a package`])
+  })
+
+  it('is allowed where src/README.md says why, and in tests', () => {
+    for (const file of ['src/server/sidecar/engine-flags.ts', 'src/cli/offline/heap.ts', 'test/a.ts'])
+      assert.deepEqual(rulesOf(file, "setFlagsFromString('--x')"), [])
+    for (const path of ['msgpackr/pack', '@fastify/error', 'node:fs/promises'])
+      assert.deepEqual(rulesOf('src/server/sidecar/a.ts', `import '${path}'`), [])
+  })
 })
 
 describe('a file that adds routes', () => {
