@@ -6,7 +6,7 @@ import { type Import, linesWith } from './source.ts'
 const filesWithFlags = ['src/server/sidecar/engine-flags.ts', 'src/cli/offline/heap.ts']
 
 /** The paths inside of packages that their own manuals tell users to import. */
-const documentedPaths = ['msgpackr/pack', 'preact/hooks', 'typebox/compile']
+const documentedPaths = ['msgpackr/pack', 'preact/hooks', 'typebox/compile', 'uplot/dist/uPlot.min.css']
 
 const advice = 'If users would notice the gain, allow it in this check, and add a row to the table in src/README.md'
 const requireCall = /\brequire\s*\(\s*['"`][^'"`\n]+/g

@@ -23,7 +23,7 @@ export function noteClose(descriptor: number): void {
 }
 
 /** Call it after the file has lost its name, so that no later call can open the file. */
-export async function isOpen({ dev, ino }: Stats): Promise<boolean> {
+export async function isOpenInProcess({ dev, ino }: Stats): Promise<boolean> {
   // An earlier call may have found the file under its name, and still be on its way back.
   await Promise.allSettled(openings)
   return [...descriptors].some((descriptor) => {
