@@ -15,6 +15,7 @@ test('the folders of a test decide which command runs it, and whether it shares 
     ['test/real/slow/quiet/a.test.ts', '--slow', true, 'test/real/slow/quiet/slow'],
     ['test/real/slow/cluster/long-log.test.ts', '--slow', false],
     ['test/real/long/quiet/a.test.ts', '--long', true],
+    ['test/alone/raft/soak/a.test.ts', '--soak', false, 'test/alone/raft/soak'],
   ] as const) {
     const place = placeOf(file)
     assert.deepEqual([place.option, place.isQuiet, place.group], [option, isQuiet, group], file)

@@ -17,6 +17,11 @@ test('words choose parts of paths and whole suites, and no word chooses the quic
   assert.deepEqual(chooseFiles(all, ['--slow', 'raft', 'c.test']), { files: [all[1]], unmatchedWords: ['c.test'] })
 })
 
+test('--random chooses the tests that import the seed, also through a tool', () => {
+  const random = ['test/alone/store/meaning.test.ts', 'test/alone/json/mistake.test.ts']
+  assert.deepEqual(chooseFiles([...random, 'test/alone/project/places.test.ts'], ['--random']).files, random)
+})
+
 test('the runner refuses in one line a word that matches no file, and Windows', async () => {
   const runner = await compileText('runner', "import './scripts/test.ts'")
   const refusalOf = (...args: string[]) => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { type MachineTimes, otherWorkBetween, readMachineTimes } from '../../../scripts/bench/other-work.ts'
-import { type Measurement, withoutDisturbedRounds } from '../../../scripts/bench/rounds.ts'
-import { needsLinux } from '../../tools/platform.ts'
+import { type MachineTimes, otherWorkBetween, readMachineTimes } from '../../../../scripts/bench/other-work.ts'
+import { type Measurement, withoutDisturbedRounds } from '../../../../scripts/bench/rounds.ts'
+import { needsLinux } from '../../../tools/platform.ts'
 
 const bench = 100
 

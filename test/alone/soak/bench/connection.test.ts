@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { isComplete } from '../../../scripts/bench/connection.ts'
+import { isComplete } from '../../../../scripts/bench/connection.ts'
 
 it('a response is complete when its whole body has arrived, and not before', () => {
   const withLength = 'HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello'

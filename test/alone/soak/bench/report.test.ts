@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { differences, distributions, summarize, table } from '../../../scripts/bench/report.ts'
-import type { Measurement } from '../../../scripts/bench/rounds.ts'
+import { differences, distributions, summarize, table } from '../../../../scripts/bench/report.ts'
+import type { Measurement } from '../../../../scripts/bench/rounds.ts'
 
 /** The machine loses half of its speed in the middle of the run. */
 const speeds = [1000, 1040, 980, 1010, 500, 520, 490, 505]

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { writeDuring } from '../../../scripts/bench/fixed-rate.ts'
-import { incidents } from '../../../scripts/bench/tail.ts'
+import { writeDuring } from '../../../../scripts/bench/fixed-rate.ts'
+import { incidents } from '../../../../scripts/bench/tail.ts'
 
 /** One write every 5 ms, on a clock that moves only while the load pauses. `lateMs` prolongs the first pause. */
 function fakeRate(lateMs = 0) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
-import { collectionPausesMs } from '../../../scripts/bench/footprint.ts'
+import { collectionPausesMs } from '../../../../scripts/bench/footprint.ts'
 
 test('the benchmark finds the pause of each collection that Node.js logs', () => {
   const args = ['--trace-gc', '--expose-gc', '-e', "gc(); gc({ type: 'minor' })"]

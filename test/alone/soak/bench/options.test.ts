@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { count, listOf, readOptions } from '../../../scripts/bench/options.ts'
+import { count, listOf, readOptions } from '../../../../scripts/bench/options.ts'
 
 test('the benchmark refuses a wrong option at once, with one line that names it', (t) => {
   const printed = t.mock.method(console, 'error', () => {})

@@ -3,10 +3,10 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import os, { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { installedRabbitMq } from '../../../scripts/bench/rabbitmq.ts'
-import { installedRestate } from '../../../scripts/bench/restate.ts'
-import { Server } from '../../../scripts/bench/server.ts'
-import { until } from '../../../scripts/harness/until.ts'
+import { installedRabbitMq } from '../../../../scripts/bench/rabbitmq.ts'
+import { installedRestate } from '../../../../scripts/bench/restate.ts'
+import { Server } from '../../../../scripts/bench/server.ts'
+import { until } from '../../../../scripts/harness/until.ts'
 
 test('the benchmark leaves out a system that is partly installed, and says how to install the rest', (t) => {
   const printed = t.mock.method(console, 'log', () => {})

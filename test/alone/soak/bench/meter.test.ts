@@ -4,9 +4,9 @@ import { once } from 'node:events'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { Worker } from 'node:worker_threads'
-import { startMeter } from '../../../scripts/bench/meter.ts'
-import { until } from '../../../scripts/harness/until.ts'
-import { needsLinux } from '../../tools/platform.ts'
+import { startMeter } from '../../../../scripts/bench/meter.ts'
+import { until } from '../../../../scripts/harness/until.ts'
+import { needsLinux } from '../../../tools/platform.ts'
 
 function ownCpuMs(): number {
   const { user, system } = process.cpuUsage()

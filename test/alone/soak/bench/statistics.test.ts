@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { estimate, percentile } from '../../../scripts/bench/statistics.ts'
+import { estimate, percentile } from '../../../../scripts/bench/statistics.ts'
 
 describe('the estimate of a median', () => {
   it('is the middle value, or the mean of the middle two', () => {

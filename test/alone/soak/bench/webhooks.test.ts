@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { mostAtOnce } from '../../../scripts/bench/webhooks.ts'
+import { mostAtOnce } from '../../../../scripts/bench/webhooks.ts'
 
 test('the benchmark counts only pauses that share a moment', () => {
   const most = (...starts: number[]) => mostAtOnce(starts.map((fromMs) => ({ fromMs, untilMs: fromMs + 10 })))

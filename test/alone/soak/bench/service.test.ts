@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { assertEachRanOnce } from '../../../scripts/bench/service.ts'
+import { assertEachRanOnce } from '../../../../scripts/bench/service.ts'
 
 const added = [
   { firstNumber: 10, count: 2 },
