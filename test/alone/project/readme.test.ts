@@ -10,7 +10,11 @@ import { newestVersion, oldestVersion } from '../../../src/common/cluster-versio
 import { headingsToTest, yamlOf } from '../../real/systemd/manual.ts'
 import { excerptsOf, pagesOfManual } from '../../tools/cluster/manual-examples.ts'
 
-const pages = ['README.md', 'CHANGELOG.md', ...['docs', 'src', 'test', 'scripts', 'systemd'].flatMap(pagesIn)]
+const pages = [
+  'README.md',
+  'CHANGELOG.md',
+  ...['.github', 'docs', 'src', 'test', 'scripts', 'systemd'].flatMap(pagesIn),
+]
 
 function pagesIn(folder: string): readonly string[] {
   return filesIn(folder, /\.md$/)

@@ -1,0 +1,33 @@
+# Runs one stage of .ci/run on Debian 12, after the stages that install its tools.
+name: Stage
+on:
+  workflow_call:
+    inputs:
+      stage: {type: string, required: true}
+      node: {type: string, required: true}
+permissions:
+  contents: read
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      image: node:${{ inputs.node }}-bookworm
+      # The tests create network namespaces, loop devices and machines with systemd.
+      options: --privileged --init --volume /dev:/dev
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The upgrade tests build earlier releases from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      # The container runs as root, and the checkout belongs to another user.
+      - run: git config --system --add safe.directory '*'
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          generate-run-shell: false
+      - run: .ci/run install
+      - run: .ci/run "$STAGE"
+        env:
+          STAGE: ${{ inputs.stage }}
