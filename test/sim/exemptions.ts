@@ -1,6 +1,6 @@
 // Everything that the simulator excuses or leaves out, with the words that allow it. They are from docs/guarantees.md,
 // or from the exceptions in docs/reference/limits.md.
-// test/alone/project/exemptions.test.ts compares these lists with those pages, and with the table in test/README.md.
+// test/alone/project/exemptions.test.ts compares these lists with those pages.
 
 export interface Exemption {
   /** Where it is made, relative to this folder. */

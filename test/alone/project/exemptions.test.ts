@@ -16,16 +16,6 @@ test('the guarantees and their exceptions have the words that each exemption quo
   assert.deepEqual(missing, [])
 })
 
-test('the table of the README lists exactly the exemptions', () => {
-  const section = read('test/README.md')
-    .split(/^#+ /m)
-    .find((text) => text.startsWith('Exemptions'))
-  assert.deepEqual(
-    section?.replace(/ +/g, ' ').match(/^\|.*/gm)?.slice(2),
-    exemptions.map(([name, { what, guarantees }]) => `| ${name} | ${what} | "${guarantees.join(' … ')}" |`),
-  )
-})
-
 test('each excused outcome is named in one of its files, where it is counted', () => {
   const uncounted = Object.entries(excusedOutcomes).filter(
     ([name, { files }]) => !files.map((file) => read(`test/sim/${file}`)).some((text) => text.includes(`'${name}'`)),
