@@ -3,6 +3,16 @@
 //
 // After a 429, a 5xx or no response, the caller repeats its request with the same idempotency key, on any machine.
 // The note is still added once. In an HTML form, use a random hidden field as the key.
+//
+// To install these five files, do this on each machine with Debian 12:
+//
+// 1. Run `apt-get install nginx php-fpm php-sqlite3`, and delete /etc/nginx/sites-enabled/default.
+// 2. Run `install -d -o www-data -m 700 /var/lib/notes`.
+// 3. Create a secret with `(umask 077; echo "whsec_$(openssl rand -base64 24)" > app.secret)`.
+// 4. Put that secret and your application's token into php-fpm.conf, and let only root read it.
+// 5. Copy each file to the path in its first line, and run `systemctl reload php8.2-fpm nginx`.
+// 6. Install the node with APP_URL=http://127.0.0.1:8081/raft and APP_SECRET_FILE=app.secret.
+//    See docs/operate/installing.md.
 
 require __DIR__ . '/common.php';
 

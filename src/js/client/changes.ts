@@ -155,7 +155,10 @@ export interface JobUpdate<Data = unknown> extends MetaPatch {
    * running job refuses it.
    */
   readonly data?: Data
-  /** With `data`: the job keeps its saved steps, waits and children, so no finished step runs again. */
+  /**
+   * With `data`: the job keeps its saved steps, waits and children, so no finished step runs again. Existing children
+   * keep their data. The job is held if the new data changes its path. In that case, restore the old data.
+   */
   readonly keepSteps?: true
   /** The new priority. Jobs with a higher priority start first. */
   readonly priority?: number

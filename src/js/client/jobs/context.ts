@@ -163,6 +163,9 @@ export interface JobContext {
    *
    * The parent is `blocked` while it waits only for children, and has no events. To show how many have ended, poll
    * `queue.get(id)`, and subtract `openChildren` from the total. To share workers fairly, give each child a `group`.
+   *
+   * The parent's failure cancels its unfinished children if the parent adds an `onFailure` job, or is itself a child. A
+   * retry then continues those children with their saved steps.
    */
   readonly children: <Result = unknown>(name: string, jobs: readonly ChildJob[]) => Promise<Result[]>
   /**
@@ -174,6 +177,9 @@ export interface JobContext {
    *
    * If a branch ends with an error of a step that is not saved, the attempt fails at once. No further step begins, not
    * even in a `catch`. Within the work of a step, that work fails instead.
+   *
+   * An operator's retry of the job repeats the failed steps of all branches, unless a `catch` around `together` has
+   * compensated for them.
    */
   readonly together: <Results extends unknown[]>(
     ...branches: { [At in keyof Results]: () => Results[At] }

@@ -35,6 +35,9 @@ export interface WorkOptions<Data = unknown> {
   /**
    * The version of a workflow, a whole number from 1. Raise it whenever the steps or waits change. Each job keeps the
    * version with which it began, and is held if the handler leaves its path. Default: none, so no job is held.
+   *
+   * If your workers have no version yet, first deploy `version: 1` everywhere, with unchanged steps. Raise it in a
+   * later release.
    */
   readonly version?: number
   /**

@@ -1,32 +1,18 @@
-// Follows README.md and the tutorials as a reader would: saves each file, keeps `dev` running in one terminal, and
-// types the other commands into a second one. Only the ports are replaced. The package is linked instead of installed:
+// Follows README.md as a reader would: saves each file, keeps `dev` running in one terminal, and types the other
+// commands into a second one. Only the ports are replaced. The package is linked instead of installed:
 // test/real/slow/package/package.test.ts installs it from a clone.
 
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
-import { until } from '../../../../scripts/harness/until.ts'
 import { keptPeerPorts } from '../../../../src/cli/dev/kept-data.ts'
-import { createClient } from '../../../../src/js/client/client.ts'
 import { examplesOf, installInto } from '../../../tools/cluster/manual-examples.ts'
 import { assertAsShown } from '../../../tools/cluster/shown-output.ts'
 import { startDev, type Terminal, type } from '../../../tools/cluster/terminals.ts'
 
 describe('the tutorials', { concurrency: 2, timeout: 300_000 }, () => {
-  it('for jobs sends every mail once, and leaves the failed job that the reader fixes', async (t) => {
-    const { raft, printed } = await follow(t, 'docs/jobs/tutorial.md')
-    const mails = raft.queue<{ to: string }>('mails')
-    assert.equal(await mails.count({ state: 'done' }), 102)
-    for await (const { id, state } of mails.list({ search: 'carol' })) {
-      assert.equal(state, 'failed')
-      await mails.update(id, { data: { to: 'carol@example.com' }, retry: true })
-    }
-    await printed('Sent a mail to carol@example.com')
-  })
-
   it('in README.md keeps the banner through killed leaders and a restart, in five commands', async (t) => {
     const commands = stepsOf('README.md').flatMap(({ language, code }) =>
       language === 'sh' ? code.trim().split('\n') : [],
@@ -35,12 +21,6 @@ describe('the tutorials', { concurrency: 2, timeout: 300_000 }, () => {
     assert.equal(commands.filter((line) => line.includes(' --kill ')).length, 2)
     assert.equal(stepsOf('README.md').at(-1)?.output, 'Closed at noon\n')
     await runSteps(t, 'README.md')
-  })
-
-  it('for a state machine sells each ticket once, and adds one job in spite of the replay', async (t) => {
-    const { raft } = await follow(t, 'docs/machines/tutorial.md')
-    await until('the mail', async () => (await raft.queue('mails').count({ state: 'done' })) > 0)
-    assert.equal(await raft.queue('mails').count(), 1)
   })
 })
 
@@ -75,22 +55,4 @@ async function runSteps(t: TestContext, page: string): Promise<Terminal> {
   }
   assert.ok(terminal !== undefined)
   return terminal
-}
-
-/** Runs the steps, and checks that the dashboard has the labels that the page shows in bold. */
-async function follow(t: TestContext, page: string) {
-  const terminal = await runSteps(t, page)
-  const urls = (await terminal.places()).map(({ url }) => url)
-  const dashboard = await until('the dashboard', async () => {
-    return await fetch(String(urls[0])).then(
-      (response) => response.text(),
-      () => false as const,
-    )
-  })
-  const labels = [...readFileSync(page, 'utf8').matchAll(/\*\*(.+?)\*\*/g)].map(([, label = '']) => label)
-  assert.ok(labels.length > 0)
-  for (const label of labels) assert.ok(dashboard.includes(label), `The dashboard has no "${label}"`)
-  const raft = createClient({ url: urls, onError: () => {} })
-  t.after(() => raft.close())
-  return { raft, printed: terminal.printed }
 }

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { createServer, request as httpRequest, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { it, type TestContext } from 'node:test'
@@ -13,7 +14,7 @@ import { Subprocess } from '../../../../scripts/harness/subprocess.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { createListener } from '../../../../src/js/listener/listener.ts'
 import { maxRequestBytes } from '../../../../src/server/delivery/http/apply-request.ts'
-import { nextSecret, printedBlocks, secret } from '../../../tools/apps/recipes/recipe-cluster.ts'
+import { nextSecret, secret } from '../../../tools/apps/recipes/recipe-cluster.ts'
 import { runCheckHooks } from '../../../tools/cli/command-line.ts'
 import { examplesOf } from '../../../tools/cluster/manual-examples.ts'
 import { listens } from '../../../tools/cluster/terminals.ts'
@@ -96,8 +97,8 @@ it('a body parser may come first only if it keeps the bytes', async (t) => {
   assert.match(await refused.text(), /Mount the listener before any body parser/)
 })
 
-it("the manual's `verify` takes two secrets, and the headers of node:http or of a Fetch request", () => {
-  const code = printedBlocks('docs/webhooks/protocol.md', 'js').at(-1)
+it('`verify` of comments.mjs takes two secrets, and the headers of node:http or of a Fetch request', () => {
+  const [code] = /^function verify.*?^}/ms.exec(readFileSync('docs/examples/comments.mjs', 'utf8')) ?? []
   const verify = new Function('Webhook', `${code}\nreturn verify`)(Webhook)
   const now = new Date()
   const plain = {

@@ -1,4 +1,4 @@
-// Runs the examples of the manual that manual.test.ts cannot: commands that run until Ctrl-C, hot reload, and a trace.
+// Runs the examples of the manual that manual.test.ts cannot: commands that run until Ctrl-C, and hot reload.
 // Only the ports are replaced.
 
 import assert from 'node:assert/strict'
@@ -12,15 +12,12 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
-import { context, type Span, type Tracer, trace } from '@opentelemetry/api'
 import { until } from '../../../../scripts/harness/until.ts'
 import { createClient } from '../../../../src/js/client/client.ts'
-import { startTracing } from '../../../tools/client/jobs/telemetry-kit.ts'
 import { examplesOf, installInto } from '../../../tools/cluster/manual-examples.ts'
 
 const [app = '', dev = '', enqueue = '', failover = '', watch = '', reloaded = ''] = blocksOf('docs/developing.md', 6)
 const [workProgram = '', workUrl = ''] = blocksOf('docs/clients/command-line.md', 2)
-const [traced = ''] = blocksOf('docs/jobs/workers.md', 1)
 
 /** `count` makes the test fail when a page gains a block that nothing here runs. */
 function blocksOf(page: string, count: number): readonly string[] {
@@ -133,23 +130,4 @@ test('work posts a job to the URL of docs/clients/command-line.md', async (t) =>
   await once(server.listen(0, '127.0.0.1'), 'listening')
   shell(workUrl.replace('8080', String((server.address() as AddressInfo).port)), url)
   assert.equal(await resultOf({ to: 'ada' }), '/mail got {"to":"ada"}')
-})
-
-test('the attempt in docs/jobs/workers.md is a child of the span that added its job', async (t) => {
-  const { startDev, evaluate } = await openProject(t)
-  const { url } = await startDev()
-  const { ended } = startTracing(t)
-  // The small tracer of the kit lacks this method of the SDK.
-  const tracer = trace.getTracer('kit')
-  function startActiveSpan(name: string, act: (span: Span) => unknown): unknown {
-    const span = tracer.startSpan(name)
-    return context.with(trace.setSpan(context.active(), span), () => act(span))
-  }
-  trace.disable()
-  trace.setGlobalTracerProvider({ getTracer: () => ({ ...tracer, startActiveSpan }) as Tracer })
-
-  await evaluate('traced.mjs', traced, url)
-  const [attempt, checkout] = ended
-  assert.deepEqual([attempt?.name, checkout?.name], ['process receipts', 'checkout'])
-  assert.equal(attempt?.parentId, checkout?.spanId)
 })

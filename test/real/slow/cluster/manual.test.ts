@@ -49,6 +49,15 @@ describe('the examples of the manual', { concurrency: 2 }, () => {
     })
   }
 
+  it('in docs/examples/jobs.py print what their comments say', { skip: !hasPython && 'needs python3' }, async (t) => {
+    const node = await ClusterProcesses.start({ size: 1 })
+    t.after(() => node.close())
+    await node.leader()
+    const code = readFileSync('docs/examples/jobs.py', 'utf8')
+    assert.ok(promisedBy({ code }).length > 0)
+    await check({ language: 'python', code, output: null, line: 1, testedBy: null }, node)
+  })
+
   it('of the README name the commands that CI runs', () => {
     const commands = examplesOf('README.md')
       .filter(({ testedBy }) => testedBy === ci)
