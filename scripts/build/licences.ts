@@ -3,7 +3,7 @@
 
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Metafile } from 'esbuild'
+import type { BundledPackage } from './bundled-packages.ts'
 import { project } from './compile.ts'
 
 const permissive = ['MIT', 'ISC', 'BSD-2-Clause', 'BSD-3-Clause', 'Apache-2.0', 'BlueOak-1.0.0', '0BSD']
@@ -11,26 +11,13 @@ const permissive = ['MIT', 'ISC', 'BSD-2-Clause', 'BSD-3-Clause', 'Apache-2.0', 
 /** Packages without a licence text. Their package.json names the MIT licence and the author. */
 const authors: Readonly<Record<string, string>> = { 'abstract-logging': 'James Sumners' }
 
-export async function licencesOf(...bundles: readonly Metafile[]): Promise<string> {
-  const directories = new Set<string>()
-  for (const { inputs } of bundles.flatMap(({ outputs }) => Object.values(outputs))) {
-    for (const [file, { bytesInOutput }] of Object.entries(inputs)) {
-      const [, directory] = /^(.*node_modules\/(?:@[^/]+\/)?[^/]+)\//.exec(file) ?? []
-      if (directory !== undefined && bytesInOutput > 0) directories.add(directory)
-    }
-  }
-  const texts = new Set(await Promise.all([...directories].map(licenceOf)))
-  return `raft-sidecar contains code of these packages.\n${[...texts].sort().join('')}`
+export async function licencesOf(packages: readonly BundledPackage[]): Promise<string> {
+  const texts = await Promise.all(packages.map(licenceOf))
+  return `raft-sidecar contains code of these packages.\n${texts.join('')}`
 }
 
-async function licenceOf(directory: string): Promise<string> {
-  const path = join(project, directory)
-  const { name, version, license } = JSON.parse(await readFile(join(path, 'package.json'), 'utf8')) as {
-    readonly name: string
-    readonly version: string
-    readonly license: unknown
-  }
-  if (typeof license !== 'string' || !permissive.includes(license)) {
+async function licenceOf({ name, version, license, path }: BundledPackage): Promise<string> {
+  if (!permissive.includes(license)) {
     const reason = `its licence ${JSON.stringify(license)} is not one of ${permissive.join(', ')}`
     throw new Error(`Cannot bundle ${name} ${version}: ${reason}. Use another package.`)
   }

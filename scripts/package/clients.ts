@@ -3,6 +3,7 @@
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { version } from '../../src/common/package.ts'
+import { billName, billOfMaterials } from '../build/bill-of-materials.ts'
 import { project } from '../build/compile.ts'
 import { type Destination, inScratchDirectory, normalise, PackagingError, run } from './release.ts'
 
@@ -23,6 +24,7 @@ export async function writeNpmPackage({ directory, timeS }: Destination): Promis
 /** Returns the path of the file. */
 export async function writeWheel({ directory, timeS }: Destination): Promise<string> {
   const python = await findPython()
+  const file = join(directory, `raft_sidecar-${version}-py3-none-any.whl`)
   // setuptools writes into the directory that it builds.
   await inScratchDirectory(async (copy) => {
     const filter = (path: string) => !/\/(build|__pycache__|\.\w+_cache|[^/]+\.egg-info)$/.test(path)
@@ -31,8 +33,25 @@ export async function writeWheel({ directory, timeS }: Destination): Promise<str
     const build = 'import os, sys, setuptools.build_meta as b; os.umask(0o22); b.build_wheel(sys.argv[1])'
     await run([python, '-c', build, directory], copy, { SOURCE_DATE_EPOCH: timeS })
   })
-  return join(directory, `raft_sidecar-${version}-py3-none-any.whl`)
+  // The client for Python bundles nothing. PEP 770 names the place of the file that says so.
+  await run([python, '-c', addToWheel, file, `sboms/${billName}`, billOfMaterials('pypi', [])])
+  return file
 }
+
+/** setuptools cannot add a file to the metadata of a wheel. RECORD lists each file with its hash, and comes last. */
+const addToWheel = `import base64, copy, hashlib, sys, zipfile
+wheel, name, text = sys.argv[1:]
+with zipfile.ZipFile(wheel) as old:
+    files = [(info, old.read(info)) for info in old.infolist()]
+record, rows = files.pop()
+assert record.filename.endswith(".dist-info/RECORD")
+added, content = copy.copy(files[-1][0]), text.encode()
+added.filename = record.filename.replace("RECORD", name)
+digest = base64.urlsafe_b64encode(hashlib.sha256(content).digest()).rstrip(b"=").decode()
+row = f"{added.filename},sha256={digest},{len(content)}\\n".encode()
+with zipfile.ZipFile(wheel, "w") as new:
+    for info, data in [*files, (added, content), (record, row + rows)]:
+        new.writestr(info, data)`
 
 /** Before setuptools 70.1, a build also needs the package wheel. */
 const canBuild = `import setuptools

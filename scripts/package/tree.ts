@@ -1,12 +1,13 @@
 // The files that the deb and the archive share. They have the same paths as in the npm package, so one installer serves
 // all three.
 
-import { chmod, cp, mkdir, readdir, symlink, writeFile } from 'node:fs/promises'
+import { chmod, cp, mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { bashCompletion } from '../../src/cli/completion.ts'
 import type { CliEnvironment } from '../../src/cli/environment.ts'
 import { createProgram } from '../../src/cli/program.ts'
 import { version } from '../../src/common/package.ts'
+import { billName, withRuntime } from '../build/bill-of-materials.ts'
 import { project } from '../build/compile.ts'
 import { installerPage, programPage } from './man-pages.ts'
 import { type Release, run } from './release.ts'
@@ -36,6 +37,8 @@ export async function writeProgram(root: string, { runtime }: Release): Promise<
     await cp(join(project, path), join(root, path), { recursive: true })
   await cp(runtime.program, join(root, 'runtime/node'))
   await cp(runtime.licence, join(root, 'runtime/LICENSE'))
+  const bill = await readFile(join(project, 'dist', billName), 'utf8')
+  await writeFile(join(root, 'dist', billName), withRuntime(bill, runtime.version, await readFile(runtime.program)))
   await cp(join(import.meta.dirname, 'launcher.sh'), join(root, 'bin/raft-sidecar'))
   await symlink('../scripts/install.sh', join(root, 'bin/raft-sidecar-install'))
   for (const path of ['bin/raft-sidecar', 'scripts/install.sh']) await chmod(join(root, path), 0o755)

@@ -11,11 +11,13 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
+import type { Bill } from '../../../../scripts/build/bill-of-materials.ts'
 import { project } from '../../../../scripts/build/compile.ts'
 import { buildTypes } from '../../../../scripts/build/types.ts'
 import { freePorts } from '../../../../scripts/harness/ports.ts'
 import { ClusterProcesses } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
+import { version } from '../../../../src/common/package.ts'
 import { ExampleApp } from '../../../tools/apps/example-app.ts'
 import { examplesOf } from '../../../tools/cluster/manual-examples.ts'
 import { deadLinksIn } from './dead-links.ts'
@@ -49,6 +51,34 @@ test("the licences include those of the dashboard's packages", async () => {
   for (const name of ['preact', 'uplot', 'cronstrue']) assert.match(licences, new RegExp(`^${name} .*\\(MIT\\)$`, 'm'))
 })
 
+test('the bill of materials lists exactly the packages of the licences, with the versions of the lock file', async () => {
+  const read = (name: string) => readFile(join(directory, 'node_modules/raft-sidecar/dist', name), 'utf8')
+  const { metadata, components } = JSON.parse(await read('raft-sidecar.cdx.json')) as Bill
+  assert.equal(metadata.component.purl, `pkg:npm/raft-sidecar@${version}`)
+  assert.deepEqual(
+    components.map(({ name, version, licenses }) => `${name} ${version} (${licenses[0].license.id})`),
+    (await read('LICENCES.txt')).match(/(?<=^-{80}\n)\S+ \d\S+ \(\S+\)$/gm),
+  )
+  const lock = JSON.parse(await readFile('package-lock.json', 'utf8')) as {
+    packages: Record<string, { version: string }>
+  }
+  const locked = Object.entries(lock.packages).map(
+    ([path, { version }]) => `pkg:npm/${path.replace(/.*node_modules\//, '').replace('@', '%40')}@${version}`,
+  )
+  for (const { purl } of components) assert.ok(locked.includes(purl), purl)
+})
+
+test('the bill of materials has every package that the code of the program or of a library names as its source', async () => {
+  const dist = join(directory, 'node_modules/raft-sidecar/dist')
+  const { components } = JSON.parse(await readFile(join(dist, 'raft-sidecar.cdx.json'), 'utf8')) as Bill
+  const bundles = (await readdir(dist)).filter((name) => /\.[cm]?js$/.test(name))
+  const code = (await Promise.all(bundles.map((name) => readFile(join(dist, name), 'utf8')))).join('\n')
+  const named = new Set(code.match(/(?<=^\/\/ \S*node_modules\/)(?!\S*node_modules)(@[^/]+\/)?[^/]+/gm))
+  assert.ok(named.has('fastify'))
+  for (const { name } of components) named.delete(name)
+  assert.deepEqual([...named], [])
+})
+
 test('the package holds the programs, the client, licences, manuals and examples, and nothing else', () => {
   const parts = files.map(({ path }) =>
     path
@@ -77,6 +107,7 @@ test('the package holds the programs, the client, licences, manuals and examples
     'dist/machine.mjs',
     'dist/main.js',
     'dist/part-of-main.js',
+    'dist/raft-sidecar.cdx.json',
     'dist/register.cjs',
     'dist/register.mjs',
     'dist/testing.cjs',
@@ -242,7 +273,6 @@ async function sidecar(env: Readonly<Record<string, string>>, ...args: readonly 
 }
 
 test('the installed command prints its version', async () => {
-  const { version } = JSON.parse(await readFile('package.json', 'utf8')) as { readonly version: string }
   assert.equal(await sidecar({}, '--version'), `${version}\n`)
 })
 

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
+import type { Bill } from '../../../../scripts/build/bill-of-materials.ts'
 import { writeArchive } from '../../../../scripts/package/archive.ts'
 import { writeDeb } from '../../../../scripts/package/deb.ts'
 import { clearDirectory, writeChecksum } from '../../../../scripts/package/release.ts'
@@ -102,6 +103,17 @@ describe('the files of a release', { skip: missing !== undefined && `needs ${mis
       assert.ok(pages.includes(part), part)
     const complete = 'COMP_WORDS=(raft-sidecar stat) COMP_CWORD=1; _raft_sidecar; echo $COMPREPLY'
     assert.equal(await sh(`. deb/usr/share/bash-completion/completions/raft-sidecar; ${complete}`), 'status')
+  })
+
+  it('the bill of materials in the deb lists the bundled packages and the runtime', async () => {
+    const read = async (root: string) =>
+      JSON.parse(await readFile(join(root, 'dist/raft-sidecar.cdx.json'), 'utf8')) as Bill
+    const { components, dependencies } = await read(join(directory, 'deb/usr/lib/raft-sidecar'))
+    assert.deepEqual(components.slice(0, -1), (await read('.')).components)
+    const { purl, cpe, hashes } = components.at(-1) ?? assert.fail()
+    assert.deepEqual([purl, cpe], ['pkg:generic/node@24.1.0', 'cpe:2.3:a:nodejs:node.js:24.1.0:*:*:*:*:*:*:*'])
+    assert.equal(`${hashes?.[0].content}  -`, await sh('sha256sum <deb/usr/lib/raft-sidecar/runtime/node'))
+    assert.equal(dependencies[0].dependsOn.at(-1), purl)
   })
 
   it('every link of the manual in the deb leads to a file in it', async () => {

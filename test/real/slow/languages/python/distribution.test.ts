@@ -3,10 +3,13 @@
 import assert from 'node:assert/strict'
 import { execFile, spawnSync } from 'node:child_process'
 import { cp, readdir, readFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
+import type { Bill } from '../../../../../scripts/build/bill-of-materials.ts'
 import { compiledDirectory, project } from '../../../../../scripts/build/compile.ts'
+import { writeWheel } from '../../../../../scripts/package/clients.ts'
+import { version } from '../../../../../src/common/package.ts'
 import { whyNoPython } from '../../../../tools/apps/service-process.ts'
 import { temporaryDirectory } from '../../../../tools/apps/temporary-directory.ts'
 
@@ -59,10 +62,7 @@ async function assertInstalls(directory: string, requirement: string): Promise<v
 import importlib.metadata, raft_sidecar.hooks, raft_sidecar.testing
 own = importlib.metadata.distribution("raft-sidecar")
 print(own.version, own.requires, own.metadata["License"], own.metadata["License-File"])`
-  const { version, license } = JSON.parse(await readFile(join(project, 'package.json'), 'utf8')) as Record<
-    string,
-    string
-  >
+  const { license } = JSON.parse(await readFile(join(project, 'package.json'), 'utf8')) as Record<string, string>
   assert.equal(await run(target, builder, '-SBc', program), `${version} None ${license} LICENSE\n`)
 }
 
@@ -74,6 +74,19 @@ describe('the package for Python', { skip: whyNoPython() }, () => {
     const find = async (ending: string) => (await readdir(directory)).find((name) => name.endsWith(ending)) ?? ending
     await run(directory, builder, '-m', 'pip', 'wheel', ...offline, await find('.tar.gz'))
     await assertInstalls(directory, await find('-py3-none-any.whl'))
+  })
+
+  it('has a wheel with a bill of materials, and two builds give the same bytes', { skip: whyNoBuilder }, async (t) => {
+    const build = async () => writeWheel({ directory: await temporaryDirectory(t), timeS: 1_800_000_000 })
+    const [wheel, again] = [await build(), await build()]
+    assert.ok((await readFile(wheel)).equals(await readFile(again)))
+    const directory = dirname(wheel)
+    await assertInstalls(directory, wheel)
+    // This fails for a file whose hash in RECORD is missing or wrong.
+    await run(directory, builder, '-m', 'wheel', 'unpack', wheel)
+    const path = `installed/raft_sidecar-${version}.dist-info/sboms/raft-sidecar.cdx.json`
+    const { metadata, components } = JSON.parse(await readFile(join(directory, path), 'utf8')) as Bill
+    assert.deepEqual([metadata.component.purl, components], [`pkg:pypi/raft-sidecar@${version}`, []])
   })
 
   it('installs from a git URL', { skip: whyNoBuilder || whyNo('git') }, async (t) => {
