@@ -2,7 +2,7 @@
 // machine cannot be compared.
 
 import { spawnSync } from 'node:child_process'
-import { existsSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import { applicationCases, measureApplication } from './bench/application.ts'
@@ -47,7 +47,7 @@ import { measureDelivered, measureDisk, measureListeners, measurePauses } from '
 import { measureLongWorkflow, measureWaiting } from './bench/workflows.ts'
 import { etcdInZones, measureZones, sidecarsInZones, zoneCases } from './bench/zones.ts'
 import { project } from './build/compile.ts'
-import { buildPreviousRelease, previousClusterVersion } from './harness/previous-release.ts'
+import { buildPreviousRelease, commitOfRelease, previousRelease } from './harness/previous-release.ts'
 import { whyNotAllProxies } from './harness/routed-cluster.ts'
 
 interface Part {
@@ -302,7 +302,8 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => pr
 // Each cluster and each server has such a handler.
 process.setMaxListeners(0)
 
-const against = part === 'headline' && options.against.length === 0 ? [previousClusterVersion()] : options.against
+const against =
+  part === 'headline' && options.against.length === 0 ? [commitOfRelease(previousRelease)] : options.against
 const others: System[] = []
 for (const checkout of against) {
   const other = await buildCheckout(checkout)
@@ -433,7 +434,6 @@ async function buildCheckout(given: string): Promise<System> {
     const { directory } = await buildPreviousRelease(given).catch((error: Error) =>
       refuse(`--against ${given}: it is not a directory, or a commit that can be built. ${error.message.trim()}`),
     )
-    process.once('exit', () => rmSync(directory, { recursive: true }))
     return sidecar(given.slice(0, 8), directory)
   }
   const directory = resolve(given)

@@ -1,58 +1,45 @@
-// Builds the previous release, or another earlier commit, from the history of this repository.
+// Builds an earlier release, or another earlier commit, from the history of this repository. All processes share one
+// build of each commit, and `npm ci` removes it.
 
 import { execFile, execFileSync } from 'node:child_process'
-import { mkdtemp, rm, symlink } from 'node:fs/promises'
+import { createHash } from 'node:crypto'
+import { existsSync } from 'node:fs'
+import { cp, mkdir, mkdtemp, readFile, rename, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { newestVersion } from '../../src/common/cluster-version.ts'
-import { project } from '../build/compile.ts'
+import { compiledDirectory, project } from '../build/compile.ts'
+import { oldestRelease, type ReleaseName, releases } from '../release/list.ts'
 
-/** The oldest release from which a cluster can upgrade directly. `previousRelease` is its commit. */
-export const oldestRelease = '0.4.0'
-const subject = `release: version ${oldestRelease}`
-
-/** The newest cluster version that each release supports. */
-export const versionOfRelease = {
-  '0.5.0': 9,
-  '0.6.0': 10,
-  '0.7.0': 11,
-  '0.8.0': 12,
-  '0.9.0': 13,
-  '0.10.0': 14,
-} as const
-
-/** The released commit of each cluster version. */
-const releasedCommits: Readonly<Record<number, string>> = {
-  5: '80d5300',
-  6: 'c285e47',
-  7: 'a233c05',
-  8: 'bc0b930',
-  9: '391637ea',
-  10: '297d0811',
-  11: '723bb1f6',
-  12: '490a6c65',
-  13: 'c5447ec7',
-  14: '26ce7059',
-}
+export { oldestRelease, previousRelease, versionOfRelease } from '../release/list.ts'
 
 const run = promisify(execFile)
 
 export interface Release {
+  /** Holds the source and dist/. Other processes use it too, so never change or remove it. */
   readonly directory: string
   /** Path of the sidecar's program. */
   readonly program: string
 }
 
-/**
- * Why the previous release cannot be built, or false. A copy of the repository without its history lacks the commit.
- */
+/** Why earlier releases cannot be built, or false. A copy of the repository without its history lacks their commits. */
 export function whyNoPreviousRelease(): string | false {
-  return previousRelease() === '' && `needs the commit "${subject}" in the history`
+  return oldestCommit() === '' && `needs release ${oldestRelease} in the history`
 }
 
-export function previousRelease(): string {
-  return newestCommit('--format=%H', `--grep=^${subject}$`)
+/** This and the next three functions return an empty text when the history lacks the commit. */
+export function commitOfRelease(name: ReleaseName): string {
+  return inHistory(releases.find(({ version }) => version === name)?.commit)
+}
+
+export function oldestCommit(): string {
+  return commitOfRelease(oldestRelease)
+}
+
+/** The first listed commit with this cluster version. */
+export function releaseOf(clusterVersion: number): string {
+  return inHistory(releases.find((release) => release.clusterVersion === clusterVersion)?.commit)
 }
 
 /** The release of the cluster version before the newest one. Unlike release 0.4, it has jobs and locks. */
@@ -60,34 +47,59 @@ export function previousClusterVersion(): string {
   return releaseOf(newestVersion - 1)
 }
 
-export function releaseOf(clusterVersion: number): string {
-  return newestCommit('--format=%H', releasedCommits[clusterVersion] ?? 'unknown', '--')
-}
-
-/** Returns an empty text when there is no such commit, or no repository. */
-function newestCommit(...options: readonly string[]): string {
+/** Returns the whole hash, or an empty text when there is no such commit, or no repository. */
+export function inHistory(revision: string | undefined): string {
+  if (revision === undefined) return ''
   try {
-    const search = ['log', '--max-count=1', ...options]
+    const search = ['rev-parse', '--verify', '--end-of-options', `${revision}^{commit}`]
     return execFileSync('git', search, { cwd: project, encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }).trim()
   } catch {
     return ''
   }
 }
 
-/** The caller removes the directory. The release is built with the packages that are installed here. */
-export async function buildPreviousRelease(commit = previousRelease()): Promise<Release> {
-  if (commit === '') throw new Error('Cannot build the earlier release: use a clone with the whole history')
+/** Returns the shared build of the commit. If two processes lack it at once, both build, and the first result stays. */
+export async function buildPreviousRelease(revision = oldestCommit()): Promise<Release> {
+  const commit = inHistory(revision)
+  if (commit === '') throw new Error('Cannot find the earlier commit: use a clone with the whole history')
+  const directory = join(compiledDirectory, 'releases', `${commit}-${await digestOfPackages()}`)
+  if (!existsSync(directory)) await withOwnBuild(commit, (built) => share(built, directory))
+  return { directory, program: join(directory, 'dist/main.js') }
+}
+
+/** Builds the commit with the packages that are installed here, in a temporary directory that `work` may change. */
+export async function withOwnBuild(commit: string, work: (directory: string) => Promise<void>): Promise<void> {
+  // Below node_modules, esbuild would ignore the commit's tsconfig.json.
   const directory = await mkdtemp(join(tmpdir(), 'raft-previous-release-'))
   try {
     await extract(commit, directory)
     await symlink(join(project, 'node_modules'), join(directory, 'node_modules'))
     const build = "import('./scripts/build/package.ts').then(({ buildPackage }) => buildPackage())"
     await run(process.execPath, ['--import', 'tsx', '--eval', build], { cwd: directory })
-  } catch (error) {
+    await work(directory)
+  } finally {
     await rm(directory, { recursive: true })
-    throw error
   }
-  return { directory, program: join(directory, 'dist/main.js') }
+}
+
+/** The directory appears through one rename, so an interrupted copy never counts as a build. */
+async function share(built: string, directory: string): Promise<void> {
+  await mkdir(join(directory, '..'), { recursive: true })
+  const part = await mkdtemp(`${directory}.part-`)
+  try {
+    const leftOut = ['node_modules', 'source.tar', 'docs', 'test'].map((name) => join(built, name))
+    await cp(built, part, { recursive: true, filter: (path) => !leftOut.includes(path) })
+    await rename(part, directory)
+  } catch (error) {
+    await rm(part, { recursive: true })
+    if (!existsSync(directory)) throw error
+  }
+}
+
+/** npm records in this file what it has installed, which may differ from package-lock.json. */
+async function digestOfPackages(): Promise<string> {
+  const installed = await readFile(join(project, 'node_modules/.package-lock.json'))
+  return createHash('sha256').update(installed).digest('hex').slice(0, 16)
 }
 
 /** Writes the files of a commit into the directory: all of them, or those with these paths. */

@@ -6,7 +6,7 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { build } from 'esbuild'
-import { extract, releaseOf, versionOfRelease } from '../../../scripts/harness/previous-release.ts'
+import { commitOfRelease, extract } from '../../../scripts/harness/previous-release.ts'
 import type { Store } from '../../../src/server/store/store.ts'
 
 export type ReleasedStore = Pick<Store, 'apply' | 'isDue' | 'sizeBytes'>
@@ -23,13 +23,13 @@ const sources = [kit, 'test/entries.ts', 'src/store', 'src/raft', 'src/json', 's
 
 /** Why the store cannot be loaded, or false. */
 export function whyNoReleasedStore(): string | false {
-  return releaseOf(versionOfRelease['0.5.0']) === '' && 'needs release 0.5.0 in the history'
+  return commitOfRelease('0.5.0') === '' && 'needs release 0.5.0 in the history'
 }
 
 export async function loadReleasedKit(): Promise<ReleasedKit> {
   const directory = await mkdtemp(join(tmpdir(), 'raft-released-store-'))
   try {
-    await extract(releaseOf(versionOfRelease['0.5.0']), directory, sources)
+    await extract(commitOfRelease('0.5.0'), directory, sources)
     const outfile = join(directory, 'kit.cjs')
     await build({ entryPoints: [join(directory, kit)], outfile, bundle: true, platform: 'node', logLevel: 'error' })
     return createRequire(outfile)(outfile)

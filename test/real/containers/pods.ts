@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { project } from '../../../scripts/build/compile.ts'
+import { commitOfRelease } from '../../../scripts/harness/previous-release.ts'
 import type { Box } from './engines/box.ts'
 import { applicationImage } from './engines/docker.ts'
 import { Kubernetes } from './engines/kubernetes.ts'
@@ -11,8 +12,7 @@ import { ContainerWitness, linesOfClient } from './witness.ts'
 const image = 'registry.example.com/raft-sidecar:VERSION'
 const backups = 'Back up and restore in Kubernetes'
 const rollout = 'kubectl rollout status statefulset/raft-sidecar'
-/** The commit of release 0.9.0. */
-const released = 'c5447ec7'
+const released = commitOfRelease('0.9.0')
 
 export async function checkPods(operator: ContainerOperator, newBox: (name: string) => Promise<Box>): Promise<void> {
   const sh = (script: string) => operator.sh(script)

@@ -4,11 +4,11 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { extract, releaseOf, versionOfRelease } from '../../../../scripts/harness/previous-release.ts'
+import { commitOfRelease, extract } from '../../../../scripts/harness/previous-release.ts'
 import { commandAt, program } from './atomic-program.ts'
 
 const directory = await mkdtemp(join(tmpdir(), 'raft-released-machine-'))
-await extract(releaseOf(versionOfRelease['0.7.0']), directory, ['src', 'package.json'])
+await extract(commitOfRelease('0.7.0'), directory, ['src', 'package.json'])
 const [{ Replica }, { rulesOf }, { beginOf }, { writeForDigest }] = await Promise.all(
   ['replica', 'rules', 'log-commands', 'snapshots/format'].map(
     (name) => import(join(directory, `src/machine/${name}.ts`)),

@@ -4,11 +4,11 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { extract, releaseOf, versionOfRelease } from '../../../../scripts/harness/previous-release.ts'
+import { commitOfRelease, extract } from '../../../../scripts/harness/previous-release.ts'
 import { first, second } from './program.ts'
 
 const directory = await mkdtemp(join(tmpdir(), 'raft-released-machine-'))
-await extract(releaseOf(versionOfRelease['0.6.0']), directory, ['src', 'package.json'])
+await extract(commitOfRelease('0.6.0'), directory, ['src', 'package.json'])
 const [{ Replica }, { rulesOf }, { beginOf, upgradeOf }] = await Promise.all(
   ['replica', 'rules', 'log-commands'].map((name) => import(join(directory, `src/machine/${name}.ts`))),
 ).finally(() => rm(directory, { recursive: true }))

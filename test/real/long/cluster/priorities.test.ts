@@ -1,14 +1,13 @@
 // LEADER_PRIORITY with real processes, beside a member of release 0.10. sim/slow/priorities.test.ts has the faults.
 
 import assert from 'node:assert/strict'
-import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
-import { buildPreviousRelease, releaseOf } from '../../../../scripts/harness/previous-release.ts'
+import { buildPreviousRelease, commitOfRelease } from '../../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses, patientElections } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { command } from '../../../tools/cluster/command.ts'
 
-const commit = releaseOf(14)
+const commit = commitOfRelease('0.10.0')
 
 test('a member of release 0.10 counts as 1, and an operator overrides the priorities until the leader changes', {
   skip: commit === '' && 'needs the commit of release 0.10 in the history',
@@ -18,7 +17,7 @@ test('a member of release 0.10 counts as 1, and an operator overrides the priori
     size: 3,
     env: () => ({ ...patientElections, LEADER_PRIORITY: '0' }),
   })
-  t.after(() => cluster.close().finally(() => rm(release.directory, { recursive: true })))
+  t.after(() => cluster.close())
   const [n1, old] = [cluster.start('n1'), cluster.start('n2', release.program)]
   cluster.start('n3')
   const leads = (id: string) => until(`${id} to lead`, async () => (await cluster.leader()).id === id)

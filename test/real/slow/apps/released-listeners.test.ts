@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { project } from '../../../../scripts/build/compile.ts'
 import { freePorts } from '../../../../scripts/harness/ports.ts'
-import { extract, whyNoPreviousRelease } from '../../../../scripts/harness/previous-release.ts'
+import { commitOfRelease, extract, whyNoPreviousRelease } from '../../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../../../scripts/harness/processes.ts'
 import { Subprocess } from '../../../../scripts/harness/subprocess.ts'
 import { until } from '../../../../scripts/harness/until.ts'
@@ -15,7 +15,7 @@ import { secret } from '../../../tools/apps/recipes/recipe-cluster.ts'
 import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
 import { command } from '../../../tools/cluster/command.ts'
 
-const release = 'c3808a6e'
+const release = commitOfRelease('0.11.0')
 
 /** Runs the example beside a node with the settings that the manual of that release gives. */
 async function startReleased(t: TestContext, name: string, variables: object = {}) {

@@ -1,14 +1,14 @@
 // Workflows through an upgrade from releases 0.5 to 0.8, on one node. Workers of both releases share one queue.
 
 import assert from 'node:assert/strict'
-import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { sidecarProgram } from '../../../../scripts/build/compile.ts'
-import { buildPreviousRelease, releaseOf, versionOfRelease } from '../../../../scripts/harness/previous-release.ts'
+import { buildPreviousRelease, commitOfRelease } from '../../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
+import type { ReleaseName } from '../../../../scripts/release/list.ts'
 import { newestVersion } from '../../../../src/common/cluster-version.ts'
 import {
   type Client,
@@ -28,9 +28,9 @@ const orders = ages.flatMap((first) =>
 )
 
 test('workflows that began under release 0.5 finish on this one, with old and new workers', {
-  skip: releaseOf(versionOfRelease['0.5.0']) === '' && 'needs release 0.5.0 in the history',
+  skip: commitOfRelease('0.5.0') === '' && 'needs release 0.5.0 in the history',
 }, async (t) => {
-  const { clients, upgrade } = await startRelease(t, versionOfRelease['0.5.0'])
+  const { clients, upgrade } = await startRelease(t, '0.5.0')
   const queue = clients.new.queue('orders')
   const works: string[] = []
 
@@ -78,9 +78,9 @@ test('workflows that began under release 0.5 finish on this one, with old and ne
 })
 
 test('workflows that began under release 0.6 finish without a warning, with old and new workers', {
-  skip: releaseOf(versionOfRelease['0.6.0']) === '' && 'needs release 0.6.0 in the history',
+  skip: commitOfRelease('0.6.0') === '' && 'needs release 0.6.0 in the history',
 }, async (t) => {
-  const { clients, upgrade } = await startRelease(t, versionOfRelease['0.6.0'])
+  const { clients, upgrade } = await startRelease(t, '0.6.0')
   const queue = clients.new.queue('orders')
   const ids = ages.flatMap((second) => ages.map((third) => `${second} ${third}`))
   const works: string[] = []
@@ -129,9 +129,9 @@ test('workflows that began under release 0.6 finish without a warning, with old 
 })
 
 test('workflows that began under release 0.7 finish with version 1, whichever version their worker has', {
-  skip: releaseOf(versionOfRelease['0.7.0']) === '' && 'needs release 0.7.0 in the history',
+  skip: commitOfRelease('0.7.0') === '' && 'needs release 0.7.0 in the history',
 }, async (t) => {
-  const { clients, upgrade } = await startRelease(t, versionOfRelease['0.7.0'])
+  const { clients, upgrade } = await startRelease(t, '0.7.0')
   const versions = { none: {}, first: { version: 1 }, second: { version: 2 } }
   // An open wait may be all that shows that a job has begun.
   const ids = ['sleep', 'message', 'backoff', 'children'].flatMap((wait) => [wait, `charged ${wait}`])
@@ -186,9 +186,9 @@ test('workflows that began under release 0.7 finish with version 1, whichever ve
 })
 
 test('workflows that began under release 0.8 with calls in parallel finish on the same path', {
-  skip: releaseOf(versionOfRelease['0.8.0']) === '' && 'needs release 0.8.0 in the history',
+  skip: commitOfRelease('0.8.0') === '' && 'needs release 0.8.0 in the history',
 }, async (t) => {
-  const { clients, upgrade } = await startRelease(t, versionOfRelease['0.8.0'])
+  const { clients, upgrade } = await startRelease(t, '0.8.0')
   const queue = clients.new.queue('orders')
   const works: string[] = []
   const codes: string[] = []
@@ -259,9 +259,8 @@ async function holdOnOldNode(raft: Client): Promise<void> {
   assert.deepEqual(await run(3, ['ship', 'bill']), ['bill in version 2'])
 }
 
-async function startRelease(t: TestContext, clusterVersion: number) {
-  const release = await buildPreviousRelease(releaseOf(clusterVersion))
-  t.after(() => rm(release.directory, { recursive: true }))
+async function startRelease(t: TestContext, name: ReleaseName) {
+  const release = await buildPreviousRelease(commitOfRelease(name))
   const cluster = await ClusterProcesses.start({ size: 1, program: release.program })
   const options = { url: cluster.get('n1').apiUrl, onError() {} }
   const released = await import(pathToFileURL(join(release.directory, 'dist/client.mjs')).href)

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { sidecarProgram } from '../../../../scripts/build/compile.ts'
-import { previousRelease, whyNoPreviousRelease } from '../../../../scripts/harness/previous-release.ts'
+import { oldestCommit, whyNoPreviousRelease } from '../../../../scripts/harness/previous-release.ts'
 import type { ClusterProcesses, SidecarProcess } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { command } from '../../../tools/cluster/command.ts'
@@ -20,7 +20,7 @@ const often = { SNAPSHOT_THRESHOLD: '30', MAX_LOG_ENTRIES: '10', SEGMENT_BYTES: 
 test('a cluster is upgraded node by node under load, can go back before that, and loses nothing', {
   skip: whyNoPreviousRelease(),
 }, async (t) => {
-  const stage = await Stage.start({ firstCommit: previousRelease, env: often })
+  const stage = await Stage.start({ firstCommit: oldestCommit, env: often })
   t.after(() => stage.close())
   const { cluster } = stage
   const previous = stage.previous ?? assert.fail()

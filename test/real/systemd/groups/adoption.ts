@@ -1,17 +1,19 @@
 // Clusters that earlier releases have installed, each by its own manual, move to this release while clients write.
 
 import assert from 'node:assert/strict'
-import { releaseOf, versionOfRelease } from '../../../../scripts/harness/previous-release.ts'
+import { commitOfRelease, versionOfRelease } from '../../../../scripts/harness/previous-release.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { newestVersion } from '../../../../src/common/cluster-version.ts'
 import type { Status } from '../../../../src/js/client/client.ts'
 import { checkClosed, checkOpen } from '../machines/access.ts'
-import { deb, debOf, npmPackage, npmPackageOf, runbooksVersion } from '../machines/releases.ts'
+import { deb, debOf, npmPackage, npmPackageOf } from '../machines/releases.ts'
 import { sshdSettings } from '../machines/site.ts'
 import { commandsOf, earlierCommandsOf } from '../manual.ts'
 import type { World } from '../world.ts'
 import { runAnsibleTask, shareSecrets } from './installer.ts'
 import { addNpm } from './packages.ts'
+
+const lastWithRunbooks = '0.9.0'
 
 const earlierDeb = 'earlier/raft-sidecar_0.9.0_amd64.deb'
 /** HAProxy and the clients need these. */
@@ -38,7 +40,7 @@ export async function adoptRunbooks(world: World): Promise<void> {
   await world.smoothStep('Upgrade all machines but one', async () => {
     world.entryOf(n3).package = earlierDeb
     await world.follow('Upgrade')
-    await untilVersion(world, runbooksVersion)
+    await untilVersion(world, versionOfRelease[lastWithRunbooks])
     assert.notEqual(await program(), earlierProgram)
   })
   await world.smoothStep('Roll one back', async () => {
@@ -87,7 +89,7 @@ export async function moveFromNpm(world: World): Promise<void> {
   const [n1, n2, n3] = world.machines
   const unit = '/etc/systemd/system/application@.service'
   await world.step('Install release 0.6 with npm', async () => {
-    const old = await npmPackageOf(versionOfRelease['0.6.0'])
+    const old = await npmPackageOf('0.6.0')
     await world.boot()
     await world.each(`sed -i 's/^LoadCredential=/#&/' ${unit} && systemctl daemon-reload\n${helpOldRelease}`)
     await world.startApplications()
@@ -130,7 +132,7 @@ export async function moveFromNpm(world: World): Promise<void> {
 }
 
 function runbook(heading: string): readonly string[] {
-  return earlierCommandsOf(releaseOf(runbooksVersion), 'operate/installing.md', heading)
+  return earlierCommandsOf(commitOfRelease(lastWithRunbooks), 'operate/installing.md', heading)
 }
 
 /** The runbooks need a login as root, and hosts with the names of their nodes. They get both only meanwhile. */
@@ -139,7 +141,7 @@ async function installEarlier(world: World, commands: string): Promise<void> {
     world.each(`sed -i 's/^PermitRootLogin .*/PermitRootLogin ${value}/' ${sshdSettings} && systemctl restart ssh`)
   await world.step('Install release 0.9', async () => {
     await world.paste('mkdir earlier')
-    await world.giveOperator(await debOf(runbooksVersion), earlierDeb)
+    await world.giveOperator(await debOf(lastWithRunbooks), earlierDeb)
     await world.boot()
     await permitRoot('yes')
     for (const machine of world.members) await machine.sh(`hostname ${machine.name}`)

@@ -14,8 +14,8 @@ import { clusterIdOf } from './history.ts'
 const backups = '/var/lib/raft-sidecar-backups/orders'
 const backUp = 'systemctl start raft-sidecar-backup@orders'
 const saveLog = 'systemctl start raft-sidecar-backup-log@orders'
-/** The cluster version of release 0.10, which was the first with an agent. */
-const firstAgent = 14
+/** The first release with an agent. */
+const firstAgent = '0.10.0'
 
 /** The bytes of each file of `--backup` that have passed through the operator's `ssh`. */
 async function sentBy(world: World, words: string): Promise<Readonly<Record<string, number>>> {

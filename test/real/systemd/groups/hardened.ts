@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { until } from '../../../../scripts/harness/until.ts'
 import type { Machine } from '../machines/machine.ts'
-import { deb, debOfCommit, lastWithoutKeep } from '../machines/releases.ts'
+import { deb, debOf } from '../machines/releases.ts'
 import { sshdSettings } from '../machines/site.ts'
 import { emptySudoLogs, loggedSecrets, secretsOn } from '../machines/sudo-logs.ts'
 import { commandsOf } from '../manual.ts'
@@ -115,7 +115,7 @@ async function checkSudoLogs(world: World, { type }: Tutorial): Promise<void> {
     await world.each('grep -x LOG_LEVEL=debug /etc/raft-sidecar/orders.env')
   })
   await world.step('A rollback of one machine to release 0.11 warns, and only its log gets secrets', async () => {
-    await world.giveOperator(await debOfCommit(lastWithoutKeep), 'earlier.deb')
+    await world.giveOperator(await debOf('0.11.0'), 'earlier.deb')
     await emptyLogs()
     const output = await apply('s|n3: {|& package: /root/work/earlier.deb,|')
     assert.match(output, /^Warning for n3: sudo LOGS/m)

@@ -1,7 +1,7 @@
 // The ordinary days of a cluster: it is installed, gets other settings, is upgraded, and is removed.
 
 import assert from 'node:assert/strict'
-import { versionOfRelease } from '../../../../scripts/harness/previous-release.ts'
+import { previousRelease } from '../../../../scripts/harness/previous-release.ts'
 import { version } from '../../../../src/common/package.ts'
 import { checkClosed } from '../machines/access.ts'
 import { deb, debOf } from '../machines/releases.ts'
@@ -127,10 +127,10 @@ export async function checkUpgrade(world: World): Promise<void> {
       assert.ok((await (await fetch(`http://${address}:4002/metrics`)).text()).includes(`version="${release}"`))
   }
   await world.paste(nextRelease)
-  await world.giveOperator(await debOf(versionOfRelease['0.10.0']), deb)
+  await world.giveOperator(await debOf(previousRelease), deb)
   await world.install()
   await world.smoothStep('Upgrade from the previous release', async () => {
-    await assertRelease('0.10.0')
+    await assertRelease(previousRelease)
     await world.giveOperator(world.pathOf(deb))
     await world.follow('Upgrade')
     await assertRelease(version)

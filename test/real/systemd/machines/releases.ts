@@ -1,11 +1,13 @@
 // The packages that the test installs. Those of earlier releases are kept beside the image, by their commit.
 
 import { execFile } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { copyFile, mkdir, readdir, rename, rm } from 'node:fs/promises'
+import { copyFile, mkdir, readdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { buildPreviousRelease, releaseOf, versionOfRelease } from '../../../../scripts/harness/previous-release.ts'
+import { commitOfRelease, withOwnBuild } from '../../../../scripts/harness/previous-release.ts'
+import type { ReleaseName } from '../../../../scripts/release/list.ts'
 import { version } from '../../../../src/common/package.ts'
 import { cache } from './image.ts'
 
@@ -15,40 +17,31 @@ export const deb = `raft-sidecar_${version}_amd64.deb`
 export const archive = `raft-sidecar-${version}-linux-amd64.tar.gz`
 export const npmPackage = `raft-sidecar-${version}.tgz`
 
-/** Release 0.9 was the last with runbooks. */
-export const runbooksVersion = versionOfRelease['0.9.0']
-
-/** The commit of release 0.11, whose agent must be sent every secret. */
-export const lastWithoutKeep = 'c3808a6e'
-
 /** Returns the path of the file. */
-export function debOf(clusterVersion: number): Promise<string> {
-  return debOfCommit(releaseOf(clusterVersion))
+export function debOf(release: ReleaseName): Promise<string> {
+  return cached(release, '.deb', ['run', 'package'])
 }
 
-export function debOfCommit(commit: string): Promise<string> {
-  return cached(commit, '.deb', ['run', 'package'])
+export function npmPackageOf(release: ReleaseName): Promise<string> {
+  return cached(release, '.tgz', ['pack', '--ignore-scripts', '--pack-destination', 'dist/packages'])
 }
 
-export function npmPackageOf(clusterVersion: number): Promise<string> {
-  return cached(releaseOf(clusterVersion), '.tgz', ['pack', '--ignore-scripts', '--pack-destination', 'dist/packages'])
-}
-
-async function cached(commit: string, ending: string, npmArguments: readonly string[]): Promise<string> {
+async function cached(release: ReleaseName, ending: string, npmArguments: readonly string[]): Promise<string> {
+  const commit = commitOfRelease(release)
+  if (commit === '') throw new Error(`Cannot build release ${release}: use a clone with the whole history`)
   const file = join(cache, `${commit}${ending}`)
   if (existsSync(file)) return file
   console.log(`Creating ${file}`)
-  const { directory: cwd } = await buildPreviousRelease(commit)
-  try {
+  await withOwnBuild(commit, async (cwd) => {
     const packages = join(cwd, 'dist/packages')
     await mkdir(packages, { recursive: true })
     // The copy has no history, from which the build would take the time of its files.
     await run('npm', npmArguments, { cwd, env: { ...process.env, SOURCE_DATE_EPOCH: '1700000000' } })
     const built = (await readdir(packages)).find((name) => name.endsWith(ending))
-    await copyFile(join(packages, String(built)), `${file}.part`)
-    await rename(`${file}.part`, file)
-    return file
-  } finally {
-    await rm(cwd, { recursive: true })
-  }
+    // Another group may be creating the same file.
+    const part = `${file}.${randomUUID()}`
+    await copyFile(join(packages, String(built)), part)
+    await rename(part, file)
+  })
+  return file
 }

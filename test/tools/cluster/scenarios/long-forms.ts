@@ -1,6 +1,6 @@
 // The scenarios of `npm run test:faults -- --only NAME`. scenarios.test.ts has their short forms.
 
-import { previousClusterVersion, previousRelease } from '../../../../scripts/harness/previous-release.ts'
+import { oldestCommit, previousClusterVersion } from '../../../../scripts/harness/previous-release.ts'
 import { bullMqUnderKills, runningBullMqJob } from './bullmq.ts'
 import { callUnderKills } from './calls.ts'
 import { scale, upgradeTenVoters } from './fleet.ts'
@@ -98,7 +98,7 @@ export const scenarios: ReadonlyMap<string, Scenario> = new Map(
     },
     'ten-voters': {
       claim: 'a cluster of the previous release with ten voters shrinks to five when it is upgraded',
-      firstCommit: previousRelease,
+      firstCommit: oldestCommit,
       spares: 7,
       run: upgradeTenVoters,
     },

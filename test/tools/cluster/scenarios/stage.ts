@@ -1,7 +1,6 @@
 // Where scenarios run: three sidecars with default timeouts, a state machine for each, and processes with the client.
 
 import assert from 'node:assert/strict'
-import { rm } from 'node:fs/promises'
 import { ApplicationCluster, type ClusterNode, prepareNodes } from '../../../../scripts/harness/application-cluster.ts'
 import { type Cut, Network } from '../../../../scripts/harness/network.ts'
 import { freePorts } from '../../../../scripts/harness/ports.ts'
@@ -101,7 +100,6 @@ export class Stage extends ApplicationCluster<Tally> {
     this.network.close()
     await this.#killActors()
     await super.end()
-    if (this.previous !== null) await rm(this.previous.directory, { recursive: true, force: true })
     process.off('exit', this.#killActors)
   }
 }

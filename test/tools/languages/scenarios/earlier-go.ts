@@ -5,7 +5,7 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { project } from '../../../../scripts/build/compile.ts'
-import { releaseOf, versionOfRelease } from '../../../../scripts/harness/previous-release.ts'
+import { commitOfRelease } from '../../../../scripts/harness/previous-release.ts'
 import { temporaryDirectory } from '../../apps/temporary-directory.ts'
 import { Driver, type Fields, type Scope } from '../protocol.ts'
 import { type Scenarios, Scene } from '../scene.ts'
@@ -104,7 +104,7 @@ const trials: Readonly<Record<string, Trial>> = {
 
 export const earlierGo: Scenarios = {
   async 'go: a job of release 0.8 keeps its path through Together, and its children'(s) {
-    const commit = releaseOf(versionOfRelease['0.8.0'])
+    const commit = commitOfRelease('0.8.0')
     if (commit === '') return s.t.skip('needs release 0.8 in the history')
     const drivers = { earlier: await startEarlier(s, commit), present: await s.start() }
     const all = Object.entries(trials).flatMap(([title, trial], at) =>

@@ -4,21 +4,16 @@
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { after, before, describe, type TestContext, test } from 'node:test'
+import { before, describe, type TestContext, test } from 'node:test'
 import { sidecarProgram } from '../../../../../scripts/build/compile.ts'
-import {
-  buildPreviousRelease,
-  type Release,
-  releaseOf,
-  versionOfRelease,
-} from '../../../../../scripts/harness/previous-release.ts'
+import { buildPreviousRelease, commitOfRelease, type Release } from '../../../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses, patientElections, type SidecarProcess } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { createClient } from '../../../../../src/js/client/client.ts'
 import { runAt } from '../../../../tools/cli/command-line.ts'
 import { command } from '../../../../tools/cluster/command.ts'
 
-const commit = releaseOf(versionOfRelease['0.8.0'])
+const commit = commitOfRelease('0.8.0')
 const settings = { ...patientElections, MAX_COMMAND_BYTES: '16MiB', SEGMENT_BYTES: '32MiB', COMPARE_STORES_MS: '1000' }
 
 describe('after an upgrade from release 0.8', { skip: commit === '' && 'needs release 0.8.0 in the history' }, () => {
@@ -26,7 +21,6 @@ describe('after an upgrade from release 0.8', { skip: commit === '' && 'needs re
   before(async () => {
     release = await buildPreviousRelease(commit)
   })
-  after(() => rm(release.directory, { recursive: true }))
 
   async function startRelease(t: TestContext) {
     // The default program of the tests has no optimiser. Each digest of these rows would block it for seconds.

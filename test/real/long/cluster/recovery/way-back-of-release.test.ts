@@ -3,24 +3,19 @@
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { cp, mkdir, mkdtemp, readdir, rm } from 'node:fs/promises'
+import { cp, mkdir, mkdtemp, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { after, before, describe, type TestContext, test } from 'node:test'
+import { before, describe, type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
 import { sidecarProgram } from '../../../../../scripts/build/compile.ts'
-import {
-  buildPreviousRelease,
-  type Release,
-  releaseOf,
-  versionOfRelease,
-} from '../../../../../scripts/harness/previous-release.ts'
+import { buildPreviousRelease, commitOfRelease, type Release } from '../../../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { newestVersion } from '../../../../../src/common/cluster-version.ts'
 import { command } from '../../../../tools/cluster/command.ts'
 import { startServer } from '../../../../tools/delivery/test-server.ts'
 
-const commit = releaseOf(versionOfRelease['0.8.0'])
+const commit = commitOfRelease('0.8.0')
 type Kind = 'hooks' | 'hooks without snapshots' | 'a listener'
 
 /** An application that saves its position with its orders. */
@@ -212,7 +207,6 @@ describe('the way back of release 0.8', { skip: commit === '' && 'needs release 
   before(async () => {
     release = await buildPreviousRelease(commit)
   })
-  after(() => rm(release.directory, { recursive: true }))
 
   for (const kind of ['hooks', 'hooks without snapshots'] as const) {
     test(`a directory that it has recovered runs with ${kind}, and can be recovered again`, async (t) => {
@@ -248,13 +242,12 @@ describe('the way back of release 0.8', { skip: commit === '' && 'needs release 
   test(asBefore, (t) => restoresAsBefore(t, release, false))
 })
 
-const commitOf9 = releaseOf(versionOfRelease['0.9.0'])
+const commitOf9 = commitOfRelease('0.9.0')
 
 test('release 0.9 and this one use the same backup directory', {
   skip: commitOf9 === '' && 'needs release 0.9.0 in the history',
 }, async (t) => {
   const release = await buildPreviousRelease(commitOf9)
-  t.after(() => rm(release.directory, { recursive: true }))
   const { cluster, backups, restores, ofRelease, succeed } = await continueDirectory(t, release)
   await cluster.kill('n1', 'SIGTERM')
   // It cannot read a backup with a later cluster version, so it goes back to its own.
@@ -267,10 +260,9 @@ test('release 0.9 and this one use the same backup directory', {
   await t.test(asBefore, (t) => restoresAsBefore(t, release, false))
 })
 
-const commitOf10 = releaseOf(14)
+const commitOf10 = commitOfRelease('0.10.0')
 
 test(`release 0.10: ${asBefore}`, { skip: commitOf10 === '' && 'needs release 0.10.0 in the history' }, async (t) => {
   const release = await buildPreviousRelease(commitOf10)
-  t.after(() => rm(release.directory, { recursive: true }))
   await restoresAsBefore(t, release, true)
 })

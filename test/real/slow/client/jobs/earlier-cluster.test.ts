@@ -2,7 +2,6 @@
 // know. The cluster has one node of the earlier release, and one of this one.
 
 import assert from 'node:assert/strict'
-import { rm } from 'node:fs/promises'
 import { after, before, describe, test } from 'node:test'
 import { sidecarProgram } from '../../../../../scripts/build/compile.ts'
 import { buildPreviousRelease, type Release, releaseOf } from '../../../../../scripts/harness/previous-release.ts'
@@ -26,7 +25,6 @@ describe('an earlier cluster', { skip: releaseOf(since.jobDetails - 1) === '' &&
   })
   after(async () => {
     await cluster.close()
-    await rm(release.directory, { recursive: true })
   })
 
   for (const [id, node, reason] of [

@@ -8,8 +8,9 @@ import { join } from 'node:path'
 import { before, describe, it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { build } from 'esbuild'
-import { extract, releaseOf, versionOfRelease } from '../../../../../scripts/harness/previous-release.ts'
+import { commitOfRelease, extract } from '../../../../../scripts/harness/previous-release.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
+import type { ReleaseName } from '../../../../../scripts/release/list.ts'
 import { defineMachine } from '../../../../../src/js/machine/machine.ts'
 import { ignoreSidecarError, patiently, Stage } from '../../../../tools/cluster/machine/stage.ts'
 
@@ -32,13 +33,10 @@ const wallets = {
 const atomic = defineMachine({ ...wallets, version: 2, atomic: true })
 
 /** A build of the whole release would take longer than the tests. */
-async function loadReleasedLibrary(
-  release: keyof typeof versionOfRelease,
-  path: string,
-): Promise<typeof defineMachine> {
+async function loadReleasedLibrary(release: ReleaseName, path: string): Promise<typeof defineMachine> {
   const directory = await mkdtemp(join(tmpdir(), 'raft-released-machine-'))
   try {
-    await extract(releaseOf(versionOfRelease[release]), directory, ['src', 'package.json'])
+    await extract(commitOfRelease(release), directory, ['src', 'package.json'])
     const [entry, outfile] = [join(directory, path), join(directory, 'machine.cjs')]
     await build({ entryPoints: [entry], outfile, bundle: true, platform: 'node', logLevel: 'error' })
     return createRequire(outfile)(outfile).defineMachine
@@ -80,7 +78,7 @@ function stops(stage: Stage, reason: RegExp) {
 }
 
 it('the library of release 0.9 has the same digests under load, and each reads the snapshots of the other', {
-  skip: releaseOf(versionOfRelease['0.9.0']) === '' && 'needs the history',
+  skip: commitOfRelease('0.9.0') === '' && 'needs the history',
 }, async (t) => {
   const defineReleased = await loadReleasedLibrary('0.9.0', 'src/js/machine/machine.ts')
   const machines = [defineReleased, defineMachine].map((define) => define({ ...wallets, atomic: true }))
@@ -101,7 +99,7 @@ it('the library of release 0.9 has the same digests under load, and each reads t
 })
 
 describe('the library of release 0.6', {
-  skip: releaseOf(versionOfRelease['0.6.0']) === '' && 'needs the history',
+  skip: commitOfRelease('0.6.0') === '' && 'needs the history',
 }, () => {
   let defineReleased: typeof defineMachine
 

@@ -1,11 +1,11 @@
 // Real nodes whose machines boot, or whose log has lost its end.
 
 import assert from 'node:assert/strict'
-import { rename, rm, truncate } from 'node:fs/promises'
+import { rename, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { pretendBoot } from '../../../../../scripts/harness/boot.ts'
-import { buildPreviousRelease, releaseOf, versionOfRelease } from '../../../../../scripts/harness/previous-release.ts'
+import { buildPreviousRelease, commitOfRelease } from '../../../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { newestVersion } from '../../../../../src/common/cluster-version.ts'
@@ -39,11 +39,11 @@ test('with one machine dead, the boot of another stops the election until the fi
 
 for (const name of ['0.6.0', '0.7.0'] as const)
   test(`a cluster with nodes of release ${name} survives boots, and its nodes can return to that release`, {
-    skip: releaseOf(versionOfRelease[name]) === '' && `needs release ${name} in the history`,
+    skip: commitOfRelease(name) === '' && `needs release ${name} in the history`,
   }, async (t) => {
-    const release = await buildPreviousRelease(releaseOf(versionOfRelease[name]))
+    const release = await buildPreviousRelease(commitOfRelease(name))
     const cluster = await ClusterProcesses.prepare({ size: 3, env })
-    t.after(() => cluster.close().then(() => rm(release.directory, { recursive: true })))
+    t.after(() => cluster.close())
     const ids = ['n1', 'n2', 'n3']
     const workload = new Workload(cluster, 'boots')
     for (const upgraded of [[], ['n2', 'n3'], ['n1'], [], ids]) {

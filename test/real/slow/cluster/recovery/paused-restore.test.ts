@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { buildPreviousRelease, releaseOf, versionOfRelease } from '../../../../../scripts/harness/previous-release.ts'
+import { buildPreviousRelease, commitOfRelease } from '../../../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses, type Status } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { createClient } from '../../../../../src/js/client/client.ts'
@@ -14,11 +14,10 @@ import { command } from '../../../../tools/cluster/command.ts'
 test('a restore of a backup of this release can begin paused', (t) => restorePaused(t))
 
 for (const name of ['0.6.0', '0.7.0'] as const) {
-  const commit = releaseOf(versionOfRelease[name])
+  const commit = commitOfRelease(name)
   const skip = commit === '' && 'needs the history of the repository'
   test(`a restore of a backup of release ${name} can begin paused`, { skip }, async (t) => {
     const release = await buildPreviousRelease(commit)
-    t.after(() => rm(release.directory, { recursive: true }))
     await restorePaused(t, release.program)
   })
 }

@@ -1,9 +1,12 @@
 // The commands that a restore keeps for listeners stay useful: for a machine that joins late, and for release 0.11.
 
 import assert from 'node:assert/strict'
-import { rm } from 'node:fs/promises'
 import { type TestContext, test } from 'node:test'
-import { buildPreviousRelease, whyNoPreviousRelease } from '../../../../../scripts/harness/previous-release.ts'
+import {
+  buildPreviousRelease,
+  commitOfRelease,
+  whyNoPreviousRelease,
+} from '../../../../../scripts/harness/previous-release.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { succeed } from '../../../../tools/cluster/backup-operator.ts'
 import { startListenerSite } from '../../../../tools/cluster/listener-site.ts'
@@ -82,8 +85,7 @@ test('the dump of a restored backup fits a later backup, if the only command in 
 test('release 0.11 opens a restored directory, and delivers its commands', {
   skip: whyNoPreviousRelease(),
 }, async (t) => {
-  const release = await buildPreviousRelease('c3808a6e')
-  t.after(() => rm(release.directory, { recursive: true }))
+  const release = await buildPreviousRelease(commitOfRelease('0.11.0'))
   const { site, dump } = await startRestored(t, 1)
   const { cluster, node } = site
   await site.order('d')
