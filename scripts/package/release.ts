@@ -67,9 +67,9 @@ export async function clearDirectory({ directory, runtime }: Destination & Parti
   }
 }
 
-export async function inScratchDirectory(work: (directory: string) => Promise<unknown>): Promise<void> {
+export async function inScratchDirectory<Result>(work: (directory: string) => Promise<Result>): Promise<Result> {
   const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-packing-'))
-  await work(directory).finally(() => rm(directory, { recursive: true }))
+  return await work(directory).finally(() => rm(directory, { recursive: true }))
 }
 
 /** Gives every file the mode 644 or 755, and the same time. */

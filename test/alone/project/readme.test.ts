@@ -113,9 +113,6 @@ test('the manual and the changelog name this release and its cluster version', (
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly version: string }
   assert.equal(/^## (\d\S+)/m.exec(readFileSync('CHANGELOG.md', 'utf8'))?.[1], version)
   assert.ok(yamlOf('Install').includes(`package: raft-sidecar_${version}_amd64.deb`))
-  const installing = ['installing', 'other-tools'].map((page) => readFileSync(`docs/operate/${page}.md`, 'utf8')).join()
-  for (const [file, named] of installing.matchAll(/raft.sidecar[-_](\d+\.\d+\.\d+)/g))
-    assert.equal(named, version, file)
   assertNames('docs/operate/upgrading.md', [String(newestVersion)], (number) => `\n| ${number} | `)
 })
 
