@@ -2,7 +2,19 @@
 # problem that `raft-sidecar status` shows is one alert: the label `name` says which one, and `raft-sidecar why` on that
 # node says what to do. If you scrape several clusters, give the targets of each the label `cluster`.
 # Machines that an autoscaler removes raise no alert, if your service discovery drops them within five minutes.
+# A workflow that waits for a message raises no alert. To notice missing messages, watch `wait-timed-out` and
+# `message-late` in `raft_sidecar_queue_workflow_events_total`.
 # The annotation `runbook` names the entry in the manual. The deb installs that path under /usr/lib/raft-sidecar.
+#
+# Copy this file next to a prometheus.yml with these lines:
+#
+#   rule_files:
+#     - alerts.yml
+#   scrape_configs:
+#     - job_name: raft-sidecar
+#       static_configs:
+#         - targets: ['n1:4002', 'n2:4002', 'n3:4002']
+#           labels: { cluster: orders }
 groups:
   - name: raft-sidecar
     rules:

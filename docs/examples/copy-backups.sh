@@ -1,5 +1,8 @@
 #!/bin/sh
 # Copies the backup directory $1 into the home directory of copies@backup. See docs/operate/backups.md.
+# All machines need rsync 3.2.3 or later, and root on each node must be able to log in there as `copies`.
+# The script deletes copies that are a day older than the machine's oldest backup. Delete the folders of former
+# machines yourself.
 set -e
 cd "$1"
 # An emptied or new directory gets a new folder, so it never deletes the copies of an earlier one.

@@ -3,6 +3,13 @@
 # It deletes nothing there, so give the bucket a lifecycle rule. See docs/operate/backups.md.
 # It remembers what it has sent, and never looks into the bucket. To send everything again, delete the files
 # .bucket-sent-* in the backup directory. That disk also needs room for one encrypted backup during its upload.
+#
+# Each machine sends its own files, so three machines send 72 whole backups a day. `backupLog: every-minute` adds up to
+# 4,320 objects a day, and more when a minute's log exceeds a few MiB.
+#
+# For Google Cloud Storage, write `provider = GCS` in rclone.conf. Restore with a current rclone, because 1.60 cannot
+# download there. For Cloudflare R2, write `provider = Cloudflare`, which needs rclone 1.59.
+# With rclone 1.53, as in Debian 11 and Ubuntu 22.04, the machines' key also needs the right to read.
 set -eu
 
 public_key=age1-your-public-key

@@ -1,4 +1,9 @@
 # Three nodes in Kubernetes. Set `image`, and create the Secret raft-sidecar first. See docs/operate/containers.md.
+# All manifests of this folder pass the Pod Security level `restricted`.
+#
+# In a manifest of your own, each node needs a fixed NODE_ID, a stable address, its own persistent volume, and at least
+# 512 MiB of memory. Make `raft-sidecar run` the container's first process, so that the node receives SIGTERM. Take the
+# probes from below, and give a node beside your application no readiness probe.
 
 # Each Pod gets an address that stays when the Pod is replaced. The name of a Pod itself keeps its old address for up
 # to 30 s, which is longer than a session lasts. The last two Services are for a cluster of five.
@@ -71,7 +76,9 @@ metadata:
   name: raft-sidecar
 spec:
   serviceName: raft-sidecar
-  # MEMBERS below must list each Pod.
+  # MEMBERS below must list each Pod. To grow to five nodes, which need five machines, change both and apply this file.
+  # A node that you have removed from the cluster keeps exiting with code 77. Lower this number if its Pod is the last
+  # one, or empty the node so that it joins again.
   replicas: 3
   # A new cluster forms only when all its nodes run.
   podManagementPolicy: Parallel

@@ -9,7 +9,6 @@ import { test } from 'node:test'
 import type { Command } from 'commander'
 import type { CliEnvironment } from '../../../src/cli/environment.ts'
 import { createProgram } from '../../../src/cli/program.ts'
-import { examplesOf } from '../../tools/cluster/manual-examples.ts'
 
 const quotedDocument = /<<'(\w+)'\n.*?^\1$/gms
 const quoted = /\\.|'[^']*'|"(?:\\.|[^"\\])*"/gs
@@ -121,12 +120,6 @@ test('every example in a help text can be pasted', () => {
 test('every command that a message advises can be pasted', () => {
   const files = ['scripts/install.sh', ...filesIn(['src'], /\.tsx?$/)]
   assertPastable(files.flatMap(commandsInSource), ['cluster recover --from VALUE', 'secret > peer.secret'])
-})
-
-test('docs/operate/tutorial.md builds the deb with the command that the tests of containers run', () => {
-  const commandOf = (page: string) => examplesOf(page).find(({ code }) => code.includes('--target packages'))?.code
-  const tested = commandOf('docs/operate/containers.md')?.trim()
-  assert.equal(commandOf('docs/operate/tutorial.md'), `(cd scripts/containers && ${tested})\n`)
 })
 
 test('the rules find each kind of mistake', () => {

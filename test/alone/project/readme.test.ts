@@ -112,15 +112,35 @@ test('the README, the npm package and the deb describe the product in the same w
 test('the manual and the changelog name this release and its cluster version', () => {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly version: string }
   assert.equal(/^## (\d\S+)/m.exec(readFileSync('CHANGELOG.md', 'utf8'))?.[1], version)
-  assert.ok(yamlOf('Install').includes(`package: raft-sidecar_${version}_amd64.deb`))
-  assertNames('docs/operate/upgrading.md', [String(newestVersion)], (number) => `\n| ${number} | `)
+  assert.ok(yamlOf('Start the cluster').includes(`package: raft-sidecar_${version}_amd64.deb`))
+  assert.equal(releasesInChangelog()[0]?.clusterVersion, newestVersion)
 })
 
 test('the manual and the changelog allow an upgrade from the oldest release that the handshake and the tests take', () => {
   for (const page of ['CHANGELOG.md', 'docs/operate/upgrading.md'])
     assertNames(page, [oldestRelease], (name) => `You can upgrade directly from ${name} or later.`)
-  assertNames('docs/operate/upgrading.md', [oldestRelease], (name) => `\n| ${oldestVersion} | ${name} |`)
+  assert.equal(releasesInChangelog().find(({ name }) => name === oldestRelease)?.clusterVersion, oldestVersion)
 })
+
+test('the changelog allows a rollback of exactly those releases that keep the cluster version', () => {
+  const releases = releasesInChangelog()
+  for (const [at, { name, clusterVersion, text }] of releases.slice(0, -1).entries()) {
+    const before = releases[at + 1] ?? assert.fail()
+    const allowed = `You can roll back to ${before.name.replace(/\.0$/, '')}.`
+    const sentence = clusterVersion === before.clusterVersion ? allowed : 'You cannot roll back'
+    assert.ok(text.includes(sentence), `${name} must say "${sentence}"`)
+  }
+})
+
+/** Lists the newest release first. The releases before the oldest supported one have no cluster version. */
+function releasesInChangelog() {
+  const [, ...sections] = readFileSync('CHANGELOG.md', 'utf8').split(/^## /m)
+  return sections.map((text) => ({
+    name: String(text.split(/\s/)[0]),
+    clusterVersion: Number(/This release (?:has|keeps) cluster version (\d+)\./.exec(text)?.[1]),
+    text,
+  }))
+}
 
 function assertNames(page: string, names: readonly string[], written: (name: string) => string): void {
   const text = readFileSync(page, 'utf8')

@@ -81,9 +81,11 @@ export async function checkPods(operator: ContainerOperator, newBox: (name: stri
 
   await stage('the cluster grows to five nodes', async () => {
     for (const name of ['m4', 'm5']) await cluster.add(await newBox(name), [image, applicationImage])
-    const [replicas, members] = operator.block('Grow to five nodes', 0, 'yaml').split('\n')
-    await sh(`sed -i.three 's/replicas: 3/${replicas}/; s/value: raft-sidecar-0=.*/${members}/' statefulset.yaml`)
-    await operator.follow('Grow to five nodes')
+    const members = [0, 1, 2, 3, 4].map((node) => `raft-sidecar-${node}=raft-sidecar-${node}:4000`).join()
+    await sh(
+      `sed -i.three 's/replicas: 3/replicas: 5/; s/value: raft-sidecar-0=.*/value: ${members}/' statefulset.yaml`,
+    )
+    await sh(`kubectl apply --filename statefulset.yaml\n${rollout}`)
     await witness.awaitVoters(5)
     await witness.checkWrites([0, 1, 2, 3, 4])
   })

@@ -50,7 +50,6 @@ await installTools()
 const image = await createImage(values.debian)
 const imageWithNode = chosen.includes('The npm package') ? await createImage(values.debian, 'nodejs') : image
 const imageWithShells = chosen.includes('Hardened machines') ? await createImage(values.debian, ...loginShells) : image
-// As in docs/operate/installing.md and docs/operate/tutorial.md.
 const kinds = chosen.includes('The archive') ? 'deb,npm,archive' : 'deb,npm'
 if (values.packages === undefined) await run('npm', ['run', 'package', '--', '--node', values.node, '--only', kinds])
 const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-systemd-'))

@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url'
 
 const manual = new URL('../../../docs/', import.meta.url)
 const pages = [
+  '../CHANGELOG.md',
   'machines/deploying.md',
   'operate/backups.md',
   'operate/disasters.md',
@@ -49,6 +50,12 @@ export function commandIn(heading: string, words: string): string {
 
 export function yamlOf(heading: string): string {
   return blocksOf(sections, heading, 'yaml')[0] ?? assert.fail(`"${heading}" has no YAML`)
+}
+
+/** The `cluster.yaml` of the section "Install": that of the tutorial, without the settings to leave out. */
+export function yamlToInstall(): string {
+  const [, ...names] = /Leave out `(\w+)` and `(\w+)`/.exec(sectionOf(sections, 'Install')) ?? assert.fail()
+  return yamlOf('Start the cluster').replace(RegExp(`^ +(${names.join('|')}):.*\n`, 'gm'), '')
 }
 
 /** Headings of the sections whose commands only `npm run test:systemd` runs. */

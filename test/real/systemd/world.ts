@@ -14,7 +14,7 @@ import type { Machine } from './machines/machine.ts'
 import type { Operator } from './machines/operator.ts'
 import { ProtectionWatch } from './machines/protection.ts'
 import { deb } from './machines/releases.ts'
-import { commandsOf, copyBackups, yamlOf } from './manual.ts'
+import { commandsOf, copyBackups, yamlOf, yamlToInstall } from './manual.ts'
 
 export type Group = (world: World) => Promise<void>
 export type Machines = readonly [Machine, Machine, Machine, Machine, Machine, Machine]
@@ -58,7 +58,7 @@ export class World {
   readonly clients = new Clients()
   readonly protection = new ProtectionWatch()
   /** Steps edit it. It is saved before each of the operator's commands. */
-  file = load(yamlOf('Install')) as ClusterFile
+  file = load(yamlToInstall()) as ClusterFile
   /** Machines that have an application and a node. */
   members: readonly Machine[]
   readonly #packages: string

@@ -9,12 +9,37 @@ import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { ClusterProcesses, patientElections } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
-import { packageDirectory } from '../../../../src/common/package.ts'
+import { packageDirectory, version } from '../../../../src/common/package.ts'
 import { runAt } from '../../../tools/cli/command-line.ts'
 import { examplesOf } from '../../../tools/cluster/manual-examples.ts'
 import { assertAsShown, isAsShown } from '../../../tools/cluster/shown-output.ts'
 
 const page = 'docs/operate/troubleshooting.md'
+
+/** The start of `status` and of `why` while every listener fails at one command. */
+const poisoned = `Cluster orders accepts writes.
+
+WARNING   The listener gets no commands: The application answered 500 "price is
+          missing". Delivery stops at command 18129216111906. n2 and n3 have the
+          same problem. \`raft-sidecar deliveries\` on its machine shows the
+          command and the answer. If that command is the cause, fix the
+          listener, or drop the command permanently with
+          \`raft-sidecar skip 18129216111906 --strict\`. (For 11s.)`
+
+const poisonedStatus = `${poisoned}
+          For details and the manual, run \`raft-sidecar why\`.
+
+MEMBER  ROLE      FOR  LOG LACKS  FREE DISK  APP             RELEASE  NODE.JS
+n1      leader    15s  nothing    70 GiB     listener FAILS  ${version}   20.20.2
+n2      follower  16s  nothing    70 GiB     listener FAILS  ${version}   20.20.2
+n3      follower  16s  nothing    70 GiB     listener FAILS  ${version}   20.20.2
+...
+`
+
+const poisonedWhy = `${poisoned}
+          See /usr/lib/raft-sidecar/docs/reference/problems.md#listener-failing
+...
+`
 
 /** Takes out what depends on this machine, and where the lines of a message break. */
 function steady(output: string): string {
@@ -26,7 +51,7 @@ function steady(output: string): string {
     .replaceAll(' TiB', ' GiB')
 }
 
-test('status and why print what the page shows, and its commands get a listener past a poison command', async (t) => {
+test('status and why name a poison command, and the commands of the page get a listener past it', async (t) => {
   const taken: unknown[] = []
   const listener = createServer(async (request, response) => {
     // The end of the test kills the nodes, which may cut a request off.
@@ -45,9 +70,8 @@ test('status and why print what the page shows, and its commands get a listener 
   await cluster.serve()
   const { apiUrl } = cluster.get('n1')
   const wordsOf = (line: string) => line.replace(/^sudo raft-sidecar | --instance orders/g, '').split(' ')
-  async function assertShows(at: number): Promise<void> {
-    const { code, output } = examplesOf(page).filter((example) => example.output !== null)[at] ?? assert.fail()
-    const shown = steady(String(output))
+  async function assertShows(code: string, output: string): Promise<void> {
+    const shown = steady(output)
     let printed = ''
     await until(async () => {
       const leader = await cluster.leader()
@@ -62,10 +86,11 @@ test('status and why print what the page shows, and its commands get a listener 
   }
 
   await propose('first')
-  await assertShows(0)
+  const healthy = examplesOf(page).find(({ output }) => output !== null) ?? assert.fail()
+  await assertShows(healthy.code, String(healthy.output))
   const index = await propose('poison')
-  await assertShows(1)
-  await assertShows(2)
+  await assertShows('status', poisonedStatus)
+  await assertShows('why', poisonedWhy)
 
   await propose('later')
   const section = readFileSync(page, 'utf8')

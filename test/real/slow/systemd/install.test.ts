@@ -23,7 +23,7 @@ import { newPeerSecret, parsePeerSecrets } from '../../../../src/server/config/c
 import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
 import { needsLinux } from '../../../tools/platform.ts'
 import { fleet, lost, member, statusOf } from '../../../tools/statuses.ts'
-import { yamlOf } from '../../systemd/manual.ts'
+import { yamlOf, yamlToInstall } from '../../systemd/manual.ts'
 
 const script = fileURLToPath(new URL('../../../../scripts/install.sh', import.meta.url))
 const onLinux = { skip: needsLinux('the GNU tools') }
@@ -122,7 +122,7 @@ it('a node that does not answer restarts only if its service does not run', onLi
 })
 
 it('an installation needs no hooks, unless the operator adds them', onLinux, () => {
-  for (const heading of ['Install', 'Ansible']) assert.doesNotMatch(yamlOf(heading), /APP_URL/)
+  for (const yaml of [yamlToInstall(), yamlOf('Ansible')]) assert.doesNotMatch(yaml, /APP_URL/)
 })
 
 it('only a file that holds its kind of value replaces a credential', onLinux, () => {

@@ -109,7 +109,9 @@ export async function moveFromNpm(world: World): Promise<void> {
     await n3.sh(`npm install --global --engine-strict /root/${npmPackage} && raft-sidecar-install --upgrade`)
   })
   await world.smoothStep('Move to the deb', async () => {
-    await world.inTurn(`cd && ${commandsOf('Move from npm to the deb')}`)
+    await world.inTurn(
+      `cd && ${commandsOf('Move from npm to the deb').replaceAll('raft-sidecar_VERSION_amd64.deb', deb)}`,
+    )
     await world.each('test ! -e "$(npm root --global)/raft-sidecar" && rm "$(command -v node)" "$(command -v npm)"')
     // The second installation has replaced the file.
     for (const program of await world.each('readlink /proc/$(systemctl show -P MainPID raft-sidecar@orders)/exe'))

@@ -41,7 +41,7 @@ export async function beginTutorial(world: World): Promise<Tutorial> {
     assertAsShown(await type(commandsOf(heading, at)), outputOf(heading))
   }
   await world.step('Create the project', async () => {
-    await type(commandsOf('Create the project', 2), 'set -e; rm -rf ~/orders')
+    await type(commandsOf('Create the project'), 'set -e; rm -rf ~/orders')
     await type(`cat >cluster.yaml <<'END'\n${yamlOf('Start the cluster')}\nEND`)
   })
   return { type, follow }
