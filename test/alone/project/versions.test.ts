@@ -1,9 +1,10 @@
 // Every page names the current release, except where it speaks of an earlier one on purpose.
 
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { namedReleases } from '../../../scripts/release/list.ts'
-import { readPages, withCurrentRelease, withVersionTable } from '../../../scripts/release/pages.ts'
+import { readPages, withCurrentRelease } from '../../../scripts/release/pages.ts'
 import { version } from '../../../src/common/package.ts'
 
 const pages = readPages('.')
@@ -20,11 +21,12 @@ test('no page names an earlier release where the current one belongs', () => {
   assert.equal(outdated.length, 0, [advice, ...outdated].join('\n'))
 })
 
-test('one page has the table of cluster versions, which names every release in its row', () => {
-  const [page = '', ...others] = [...pages.values()].filter((text) => withVersionTable(text, []) !== text)
-  assert.equal(others.length, 0)
-  for (const { version, clusterVersion } of namedReleases)
-    assert.match(page, new RegExp(`^\\| ${clusterVersion} +\\|.* ${version}\\b`, 'm'))
+test('the changelog names the cluster version of every release', () => {
+  const sections = readFileSync('CHANGELOG.md', 'utf8').split(/^## /m)
+  for (const { version, clusterVersion } of namedReleases) {
+    const section = sections.find((text) => text.startsWith(version))
+    assert.match(section ?? version, new RegExp(`This release (has|keeps) cluster version ${clusterVersion}\\.`))
+  }
 })
 
 test('a version counts in the name of a package, in output and in prose, but not in an address or in history', () => {

@@ -89,8 +89,6 @@ test('`npm run release` prepares one release after another', async (t) => {
     await release('90.2.0')
     const row = `{ version: '90.1.0', commit: '${tagged}', clusterVersion: ${newestVersion} }`
     assert.ok((await read('scripts/release/list.ts')).includes(row))
-    const rows = new RegExp(`^\\| ${newestVersion} \\| .*${version} and 90.1.0 \\|\n\\| 900 \\| 90.2.0 \\|$`)
-    assert.match(await sh(`git grep -hE '^[|] (${newestVersion}|900) [|] .*90[.]' docs`), rows)
   })
 
   await t.test('it keeps a release that the list already has', async () => {
