@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { whyGone, whyRefused } from '../../../src/server/delivery/listener/refusals.ts'
+import { whyGone, whyRefused, whyUnsure } from '../../../src/server/delivery/listener/refusals.ts'
 import { command } from './kit.ts'
 import { setUp, strictAt } from './listener-kit.ts'
 
@@ -92,4 +92,25 @@ test('without probes, a copied database ends the warning of a gap at which its l
   route.answer = strictAt(6)
   await clock.advance(2000)
   assert.deepEqual([listener.acknowledgedIndex, listener.progress.missedAtMs], [7, null])
+})
+
+test('an unsure position is told exactly the positions that need no timestamp, and the timestamp of its command', () => {
+  const twoRecoveries = [
+    [0, 60],
+    [70, 80],
+  ]
+  for (const [after, sure, positions] of [
+    [50, twoRecoveries, 'between 50 and 60, or between 70 and 80, or above 90'],
+    [null, twoRecoveries, 'between 56 and 60, or between 70 and 80, or above 90'],
+    [50, [[0, 40]], '50, or above 90'],
+    [null, [[0, 40]], 'above 90'],
+  ]) {
+    const advice = whyUnsure(
+      { index: 85, timestampMs: 1000 },
+      { from: 55, after, through: 90, sure },
+      restored('working'),
+    )
+    assert.ok(advice.includes(`whose position is ${positions}. A copy must be above 90 too`), advice)
+    assert.match(advice, /If you are certain .* the positionTimestamp 1970-01-01T00:00:01.000Z$/)
+  }
 })

@@ -41,8 +41,9 @@ export async function judgePosition(
     const check = 'First check that it saves the timestamp with its zone and its milliseconds'
     return await refuse(explain(`Its positionTimestamp is ${named}, but that entry has ${logged}. ${check}`))
   }
-  if (entry !== undefined && timestampMs === undefined && isUnsure(position, source) && place.takenIndex === 0)
-    return await refuse(whyUnsure(position, source))
+  const { kept } = source
+  if (kept && entry !== undefined && timestampMs === undefined && isUnsure(position, source) && place.takenIndex === 0)
+    return await refuse(whyUnsure(entry, kept, source))
   if (wasRefused && (entry === undefined || !isCommand(entry))) return await refuse()
   // This position was refused before as one from another cluster's log. Accept it only with a timestamp that matches
   // this log's entry, which shows that the listener's database was replaced.

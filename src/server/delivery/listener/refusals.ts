@@ -2,7 +2,8 @@
 // cluster knows to be wrong, or sets a position back, which would apply commands twice.
 
 import { explainMisfit, type Misfit, misfitOf, type Positions, repeatTheRestore } from '../../base/dump-advice.ts'
-import type { ListenerSource } from '../../node/ports.ts'
+import type { KeptRange, ListenerSource } from '../../node/ports.ts'
+import type { Entry } from '../../raft/entry.ts'
 import type { SavedPlace } from './place.ts'
 
 interface Refusal {
@@ -37,10 +38,29 @@ export function whyRefused(position: number, { source, place, commitIndex, check
   return check === undefined ? `${state}. ${why}` : `${state}. ${check}. Otherwise ${why.replace('Its', 'its')}`
 }
 
-/** Explains a position at the end of a recovered log, which the listener has named without a timestamp. */
-export function whyUnsure(position: number, source: ListenerSource): string {
+/**
+ * Explains a position at the end of a recovered log, which the listener has named without a timestamp. `entry` is the
+ * kept command there. The advice names only databases that this node accepts. There may be none, so it ends with a way
+ * that needs no other database.
+ */
+export function whyUnsure({ index, timestampMs }: Entry, kept: KeptRange, source: ListenerSource): string {
   const doubt = 'It may have another command under that index, which only a positionTimestamp can rule out'
-  return `The listener is at ${position}. ${doubt}. ${replace(databaseToCopy(source), 'an earlier dump')}`
+  const ranges = surePositions(kept).map(({ first, last }) => (first === last ? last : `between ${first} and ${last}`))
+  const dump = `a dump from this history whose position is ${[...ranges, `above ${kept.through}`].join(', or ')}`
+  const copy = databaseToCopy(source)
+  const order = copy === null ? '' : `. A copy must be above ${kept.through} too, so propose a command first if needed`
+  const time = new Date(timestampMs).toISOString()
+  const vouch = `If you are certain that its database is from this history, let it answer with the positionTimestamp ${time}`
+  return `The listener is at ${index}. ${doubt}. ${replace(copy, dump)}${order}. ${vouch}`
+}
+
+/** The old cluster's positions from which a listener can continue without a timestamp. */
+function surePositions({ from, after, through, sure }: KeptRange): readonly Positions[] {
+  const ranges = sure
+    .map(([first, last]) => ({ first: Math.max(first, after ?? from + 1), last: Math.min(last, through) }))
+    .filter(({ first, last }) => first <= last)
+  // The command at `after` is not kept, so the node accepts that position without a check.
+  return after === null || ranges[0]?.first === after ? ranges : [{ first: after, last: after }, ...ranges]
 }
 
 /**
