@@ -43,11 +43,12 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'A `skip` leaves the command in the databases that have it. `skip --strict` refuses then, but a node that was just killed may have forgotten a delivery.',
     'A node refuses a listener whose position belongs to another history. If the log has already passed that position, the node notices this only by comparing `positionTimestamp` with its own entry there.',
     'After a recovery, a machine that joins may have other commands under the last indexes. Its node notices that only if it gets the kept commands, so let the machines join within a day. Do not copy such a database to the recovered machine.',
+    'A listener that saves no timestamp can stop at one of those last indexes although its database is right, also after a later restore that has accepted its dump. `status` then names the positions that need no timestamp.',
     'After a restore, a recovery or an undo, no node notices that an application without a saved position has commands that were lost. That holds for hooks too. Empty the application, or load an earlier copy.',
   ],
   Restores: [
     'A backup of release 0.9 or earlier may record the time of an entry that it lacks. If `restore --until` names exactly that millisecond, it can succeed without the last writes up to that time.',
-    'After several restores in a row, `--listener-at` can refuse a dump as too old although only skipped commands follow it. "If no dump fits" in [the runbook](../operate/listener-databases.md#if-no-dump-fits) then loses nothing.',
+    '`--listener-at` can refuse a dump as too old although only skipped commands follow it. That happens if the last command of the dump had left the log at the time of the skip, or if release 0.11 has restored the cluster to a point before the skip. "If no dump fits" in [the runbook](../operate/listener-databases.md#if-no-dump-fits) then loses nothing.',
     'Several entries can share a millisecond. If the newest log file is missing, and `restore --until` names exactly the millisecond at which the file before it ends, the restore can lack some of them. With an index instead of a time, neither case can occur.',
     'After `cluster restore --backup` on machines that are all new, a repeat goes back again if the directory has gained a later file of the old cluster, and no file of the new one. Its plan says which writes that loses, so read it, and do not repeat with `--yes`.',
   ],

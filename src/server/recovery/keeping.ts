@@ -14,6 +14,7 @@ import { versionAt } from '../store/application.ts'
 import { type ListenerRecord, lastUnskipped } from '../store/listeners.ts'
 import type { Earlier, OldLog } from './old-log.ts'
 import { type OldWrites, type Replayed, type ReplayOptions, readOldLog } from './replay.ts'
+import { passSkipped } from './replayed-skips.ts'
 
 export interface Keeping extends Pick<OldWrites, 'log' | 'lastIndex' | 'without'> {
   /** The snapshot from which the restore has replayed the old cluster's log. */
@@ -33,6 +34,8 @@ export interface Kept {
   readonly skipped: number
   /** The range of applied indexes from which a listener can resume in the new cluster. Null when there is none. */
   readonly positions: { readonly first: number; readonly last: number } | null
+  /** Skipped commands that are not kept, but from which a listener that has taken one can resume too. */
+  readonly skippedPositions: readonly number[]
 }
 
 /** Builds the application's part of a restored cluster's first snapshot: its state, and the commands after it. */
@@ -73,9 +76,10 @@ export async function keepCommands(options: ReplayOptions, keeping: Keeping, rep
     found.through = command.index
   }
   const known = new Set(copy.skipped.map(({ index }) => index))
+  const lastBefore = before ? before.after : commandBefore(from, keeping, replayed)
   const head: KeptHead = {
     from: before?.from ?? from,
-    after: before ? before.after : commandBefore(from, keeping, replayed),
+    after: lastBefore && passSkipped(lastBefore, replayed.listenersBefore, skips),
     through: found.through,
     sure: rangesEqualOnAllMachines(
       before?.sure ?? [],
@@ -103,7 +107,11 @@ export async function keepCommands(options: ReplayOptions, keeping: Keeping, rep
   const first = head.after ?? found.first
   const last = Math.max(first, head.through)
   const positions = last === 0 ? null : { first, last }
-  return { application, hasState: state !== null, kept: found.kept, skipped: found.skipped.length, positions }
+  const skippedPositions = store.skips.skipped
+    .map(({ index }) => index)
+    .filter((index) => head.after !== null && index > head.after && index <= head.from)
+  const counts = { kept: found.kept, skipped: found.skipped.length }
+  return { application, hasState: state !== null, ...counts, positions, skippedPositions }
 }
 
 /**
@@ -150,7 +158,8 @@ function rangesEqualOnAllMachines(
   { held, skips }: Pick<Replayed, 'skips'> & { readonly held: readonly number[] },
 ): KeptHead['sure'] {
   // If a command's skip is not known to be committed, some application instances may have applied it and others not.
-  const undecided = [...held, ...[...skips].flatMap(([command, entry]) => (entry > log.commitIndex ? [command] : []))]
+  const uncommitted = [...skips.values()].filter(({ skippedAt }) => skippedAt > log.commitIndex)
+  const undecided = [...held, ...uncommitted.map(({ index }) => index)]
   const limits = hasHooks ? undecided.map((index) => index - 1) : []
   const last = limits.reduce((a, b) => Math.min(a, b), Math.min(log.commitIndex, lastIndex))
   const ranges = [...before, [before.length === 0 ? 0 : from, last] as const]

@@ -11,11 +11,11 @@ import type { RestorePlan } from './restore.ts'
  */
 export async function refuseUnfitDump(
   position: number | undefined,
-  { positions, application }: RestorePlan,
+  { positions, skippedPositions, application }: RestorePlan,
   oldestPosition: number | null = null,
   wayBack?: string,
 ): Promise<void> {
-  if (position === undefined) return
+  if (position === undefined || skippedPositions.includes(position)) return
   const { first, last } = positions ?? { first: 0, last: 0 }
   const misfit = misfitOf(position, { first, last })
   const ways = {

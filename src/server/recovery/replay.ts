@@ -5,6 +5,8 @@
 import { newestVersion } from '../../common/cluster-version.ts'
 import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
 import { type Entry, isCommand } from '../raft/entry.ts'
+import { parseStoreCommand } from '../store/command.ts'
+import type { CommandSkip } from '../store/skips.ts'
 import type { NextTurn, StoreCopy } from '../store/snapshot.ts'
 import { type Digest, Store } from '../store/store.ts'
 import type { Tables } from '../store/tables.ts'
@@ -29,6 +31,13 @@ export interface OldWrites {
   readonly without: readonly number[]
 }
 
+interface ReplayedSkip extends CommandSkip {
+  /** Index of the entry that has ordered the skip. */
+  readonly skippedAt: number
+  /** The last unskipped command before the skipped one, if that entry names it. */
+  readonly after?: number | undefined
+}
+
 export interface Replayed {
   /** The store at the last kept entry. */
   readonly copy: StoreCopy
@@ -36,8 +45,8 @@ export interface Replayed {
   readonly store: Store
   /** The store's record of listeners and of the application's newest command, as it was before the replay. */
   readonly listenersBefore: Store['listeners']
-  /** Maps the index of each command that an operator has skipped to the index of the replayed entry with that order. */
-  readonly skips: ReadonlyMap<number, number>
+  /** The skips that the replayed entries have ordered, in that order, by the index of the skipped command. */
+  readonly skips: ReadonlyMap<number, ReplayedSkip>
   /** Number of committed commands after the last kept entry. */
   readonly lost: number
 }
@@ -86,7 +95,7 @@ async function replayOnce(
 ): Promise<Replayed | { readonly index: number; readonly cause: unknown }> {
   const store = new Store(options.digest, await loadStore())
   const listenersBefore = { ...store.listeners }
-  const skips = new Map<number, number>()
+  const skips = new Map<number, ReplayedSkip>()
   let copy = store.appliedIndex === lastIndex ? store.copy() : null
   let lost = 0
   const range = { step: 'Replaying the log', after: store.appliedIndex, through: Math.max(log.commitIndex, lastIndex) }
@@ -98,7 +107,8 @@ async function replayOnce(
     if (hasFailed) continue
     try {
       const result = store.apply(leftOut.has(index) ? withoutEffect(entry) : entry)
-      if (result !== null && 'skippedIndex' in result) skips.set(result.skippedIndex, index)
+      const order = result !== null && 'skippedIndex' in result ? parseStoreCommand(entry.payload) : null
+      if (order?.op === 'skip') skips.set(order.index, { ...order, skippedAt: index })
     } catch (cause) {
       if (copy === null) return { index, cause }
       hasFailed = true

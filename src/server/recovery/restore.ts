@@ -11,8 +11,9 @@ import { type Kept, keepCommands } from './keeping.ts'
 import type { OldLog } from './old-log.ts'
 import { type ClusterPlan, comparePoint, type Moment, type Point } from './plan.ts'
 import { type ReplayOptions, readOldLog, replayLog } from './replay.ts'
+import { withLaterSkips } from './replayed-skips.ts'
 
-export interface RestorePlan extends ClusterPlan, Pick<Kept, 'positions'> {
+export interface RestorePlan extends ClusterPlan, Pick<Kept, 'positions' | 'skippedPositions'> {
   readonly backup: CheckedBackup
   /** Whether a member of the old cluster had a listener. */
   readonly hasListeners: boolean
@@ -52,19 +53,21 @@ export interface LogSource<Start extends StartingBackup, Plan extends PlanWithLo
  */
 export async function planRestore(disk: ReadOnlyDisk, path: string, nextTurn: NextTurn): Promise<RestorePlan> {
   const backup = await checkBackup(disk, path)
-  const { listeners } = await checkContents(disk, backup, nextTurn)
+  const { listeners, skips } = await checkContents(disk, backup, nextTurn)
   const opened = await OpenSnapshot.open(disk, path, backup.verified)
   try {
     const part = await tryDecodePart(opened.application())
     const { lastIncluded, timestampMs, clusterTimeMs } = opened.metadata
     const last = lastUnskipped(listeners, listeners.lastCommand)
+    const first = part?.kept?.after ?? last
     return {
       backup,
       last: { ...lastIncluded, timestampMs, clusterTimeMs },
       known: lastIncluded,
       hasState: part !== null && part?.origin !== 'none',
       hasListeners: listeners.members.length > 0,
-      positions: last === 0 ? null : { first: part?.kept?.after ?? last, last },
+      positions: last === 0 ? null : { first, last },
+      skippedPositions: skips.skipped.map(({ index }) => index).filter((index) => index > first),
       store: () => opened.store(),
       application: () => opened.application(),
       close: () => opened.close(),
@@ -111,7 +114,7 @@ export async function planWithLog(request: LogRequest, { start, log, point, end 
       last: { index, term, timestampMs, clusterTimeMs },
       hasListeners: replayed.store.listeners.members.length > 0,
       commands: { kept, skipped, lost: replayed.lost },
-      store: () => encodeStore(replayed.copy, nextTurn),
+      store: () => encodeStore(withLaterSkips(replayed, index), nextTurn),
       close: () => opened.close(),
     }
   } catch (error) {
