@@ -33,6 +33,8 @@ export class Application {
   /** The poison that it has last been offered. */
   refused = 0
   restores = 0
+  /** A listener without a timestamp names this one for this position, because its operator has told it to. */
+  vouched: Pick<Row, 'index' | 'timestampMs'> | null = null
   /** A listener without a position may be told of a gap that begins before this position. */
   mayMissBefore = Number.POSITIVE_INFINITY
   readonly #around: Surroundings
@@ -56,6 +58,7 @@ export class Application {
   /** An operator replaces its database. */
   load(rows: readonly Row[]): void {
     this.rows = rows
+    this.vouched = null
     this.#tell(`gets a database at ${this.position}`)
   }
 
@@ -118,10 +121,10 @@ export class Application {
   #listen({ after, isMissed, commands, through }: Call): ListenerOutcome {
     const { receiver, era, world } = this.#around
     const { position } = this
-    const last = this.rows.at(-1)
+    const last = receiver.hasTimestamp ? this.rows.at(-1) : this.vouched
     this.#tell(`is at ${position}, and gets ${commands.length} commands after ${after}${isMissed ? ', missed' : ''}`)
     if (receiver.hasPosition && after !== position)
-      return { type: 'elsewhere', position, ...(receiver.hasTimestamp && last && { timestampMs: last.timestampMs }) }
+      return { type: 'elsewhere', position, ...(last?.index === position && { timestampMs: last.timestampMs }) }
     if (!receiver.hasPosition && isMissed && !this.isDown) {
       // It rebuilds its rows from another source, as the manual demands.
       this.load(era.rows.filter(({ index }) => index <= through))

@@ -101,6 +101,12 @@ export async function tryDirectory(disk: NestedDisk, request: DirectoryRequest) 
   return { path: plan.backup.path, index: plan.last.index, oldestPosition, otherHistories, unusedFiles, kept }
 }
 
+/** `restore BACKUP --listener-at --dry-run`. */
+export async function tryBackup(disk: NestedDisk, path: string, listenerAt: number): Promise<void> {
+  const plan = await chooseRestore({ ...replaying, disk, path, contents: null, point: null, listenerAt })
+  await plan.close()
+}
+
 export async function resetFiles(place: Place): Promise<void> {
   const { held, oldName } = await hold(place)
   await replaceFiles(held, oldName, (path) => markJoinOnly(place.disk, path))

@@ -210,7 +210,9 @@ export class Disasters {
     const { era } = backup
     const { store, commands } = day.result(era.after(era.entries.slice(0, index - era.beginning)))
     const next = new Era(commands, era.skipped)
-    next.keptFrom = era.positionAt(backup.index)
+    next.givenUp = era.entries.slice(index - era.beginning)
+    // The first snapshot of a cluster brings its own kept commands along.
+    next.keptFrom = backup.index === era.beginning ? era.keptFrom : era.positionAt(backup.index)
     next.isErasing = store.erasureIndex > backup.index || (era.isErasing && backup.index === era.beginning)
     next.isWhole = false
     next.hasState = hasStateAt(era, backup.index)

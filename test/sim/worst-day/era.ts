@@ -35,6 +35,8 @@ export class Era {
   readonly entries: Entry[] = []
   /** The commands that this cluster or an earlier one has skipped. */
   readonly skipped: Set<number>
+  /** The old cluster's entries after the point to which a restore has gone back. */
+  givenUp: readonly Entry[] = []
   /** A listener or a watch at this position or later can continue, until a compaction. */
   keptFrom = 0
   /** Whether all commands since the founding are kept. */

@@ -2,6 +2,9 @@
 
 import { CompactedError } from '../../../src/server/base/errors.ts'
 import type { RaftNode } from '../../../src/server/node/node.ts'
+import { parseStoreCommand } from '../../../src/server/store/command.ts'
+import { noteSkip } from '../../../src/server/store/listeners.ts'
+import type { Store } from '../../../src/server/store/store.ts'
 import { type Day, type Host, oneDayMs, timeoutMs } from './day.ts'
 import { type Expected, fatalCommand } from './disasters.ts'
 import { bytesOf, type Era, fatalKey, poison, type Row, rowOf, textOf } from './era.ts'
@@ -17,6 +20,7 @@ export function startAgain(day: Day, traffic: Traffic, old: Era, { store, result
     if (random.chance(0.2) && day.era.commands.every(({ json }) => json !== poison)) copyFirstSnapshot(day)
     startAmidCrashes(day, first)
     day.until('the new cluster begins', () => day.era.lastIndex > 0)
+    if (day.receiver.kind === 'listener') addLaterSkips(day, store)
     compareStores(day, day.result(bytesOf(store.copy())))
     if (day.era.beginning <= old.lastIndex) day.fail('no index repeats', `${day.era.beginning}`)
     traffic.catchUp([first])
@@ -62,6 +66,22 @@ function startAmidCrashes(day: Day, host: Host): void {
     else host.crash()
     if (day.receiver.isMachine) host.app.load([])
     host.start()
+  }
+}
+
+/**
+ * A skip after the restored point counts too, if the files reach it. Only the restored store shows how far they reach,
+ * but each such skip must be exactly what the old cluster has committed.
+ */
+function addLaterSkips(day: Day, store: Store): void {
+  const { store: restored } = day.result(day.era.after([]))
+  for (const { kind, payload } of day.era.givenUp) {
+    const order = kind === 'store' ? parseStoreCommand(payload) : null
+    if (order?.op !== 'skip' || order.index > store.appliedIndex || store.skips.skipOf(order.index)) continue
+    const { index, reason, after } = order
+    if (restored.skips.skipOf(index)?.reason !== reason) continue
+    store.skips.skip({ index, reason })
+    if (after !== undefined) noteSkip(store.listeners, { index, after })
   }
 }
 

@@ -86,8 +86,25 @@ function replaceDatabase(day: Day, host: Host, obstacle: string, isSecondTime: b
   }
   day.tell(`${host.name} needs another database`)
   const dumps = era.reachableRows.filter(({ index, isUnsure }) => index >= from && (!isUnsure || receiver.hasTimestamp))
-  const position = isSecondTime || dumps.length === 0 ? Number.POSITIVE_INFINITY : random.pick(dumps).index
+  if (dumps.length === 0 && obstacle.includes('only a positionTimestamp') && followUnsureAdvice(day, host, obstacle))
+    return
+  const dump = isSecondTime || dumps.length === 0 ? dumps.at(-1) : random.pick(dumps)
+  const position = dump?.index ?? Number.POSITIVE_INFINITY
   app.load(receiver.kind === 'listener' ? era.reachableRows.filter(({ index }) => index <= position) : [])
+}
+
+/**
+ * Every command that the node must have kept is unsure, so only its advice shows which database fits. Returns false if
+ * the advice needs a database from this history first.
+ */
+function followUnsureAdvice({ era }: Day, { app }: Host, advice: string): boolean {
+  const [, first, last = first] = /whose position is (?:between )?(\d+)(?: and (\d+))?/.exec(advice) ?? []
+  const rows = era.reachableRows.filter(({ index }) => index <= Number(last))
+  const time = /answer with the positionTimestamp (\S+Z)/.exec(advice)?.[1] ?? ''
+  if ((rows.at(-1)?.index ?? 0) >= Number(first)) app.load(rows)
+  else if (era.beginsWith(app.rows)) app.vouched = { index: app.position, timestampMs: Date.parse(time) }
+  else return false
+  return true
 }
 
 /** The oldest position from which this node must still have the commands. */

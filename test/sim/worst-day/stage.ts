@@ -14,13 +14,15 @@ export interface Stage {
   readonly disasters: Disasters
 }
 
+type Options = Partial<Pick<DayPlan, 'isCompacting' | 'probing'>> & { readonly isUnused?: boolean }
+
 /** Unless `isUnused`, the cluster has one command when the script begins. */
 export async function play(
   receiver: DayPlan['receiver'],
   script: (stage: Stage) => void,
-  { isCompacting = false, isUnused = false } = {},
+  { isCompacting = false, isUnused = false, probing = 'no probes' }: Options = {},
 ): Promise<void> {
-  const day = new Day({ seed: 1, receiver, size: 3, isCompacting, disasters: 0, totalLosses: 0 })
+  const day = new Day({ seed: 1, receiver, probing, size: 3, isCompacting, disasters: 0, totalLosses: 0 })
   const traffic = new Traffic(day)
   await inMacrotask(() =>
     day.play(() => {

@@ -72,7 +72,7 @@ export class TotalLoss {
   /** Tries the end of the log, some points and some dumps. Returns the requests that must bring production back. */
   explore(): readonly Request[] {
     const { receiver } = this.#day
-    const points = [this.tryEnd(), this.#tryPoint(), this.#tryPoint()].flatMap((way) =>
+    const points = [this.tryEnd(), this.tryPoint(), this.tryPoint()].flatMap((way) =>
       way === null || way.target.era.isDrill ? [] : [way],
     )
     if (receiver.kind !== 'listener' || !receiver.hasPosition) return points.map(({ point }) => ({ point }))
@@ -162,18 +162,23 @@ export class TotalLoss {
     return this.#followRefusal(message, logs.every(({ isIntact }) => isIntact) ? latest : target)
   }
 
-  /** An entry or a time near one of the backups. Null if the files do not reach it. */
-  #tryPoint(): Way | null {
+  /** An entry or a time near one of the backups. */
+  #drawPoint(): Point {
     const { random } = this.#day
     const { backups, reachOf } = this.#contents
     const near = random.pick(backups)
     const drawn = near.index - 2 + random.below(reachOf(near) - near.index + 5)
     const index = Math.min(Math.max(drawn, near.era.beginning + 1), near.era.lastIndex)
-    const unixMs = timeOf(near.era, index)
-    const point = random.chance(0.5) ? { index } : { unixMs }
+    return random.chance(0.5) ? { index } : { unixMs: timeOf(near.era, index) }
+  }
+
+  /** Null if the files do not reach the point. */
+  tryPoint(point = this.#drawPoint()): Way | null {
+    const { backups, reachOf } = this.#contents
     const targets = backups.flatMap((backup): Target[] => {
       const [{ era }, end] = [backup, reachOf(backup)]
-      if ('index' in point) return backup.index <= index && index <= end ? [{ era, index }] : []
+      if ('index' in point) return backup.index <= point.index && point.index <= end ? [{ era, ...point }] : []
+      const { unixMs } = point
       if (timeOf(era, backup.index) > unixMs || timeOf(era, end) < unixMs) return []
       return [
         { era, index: era.entries.findLast((each) => each.index <= end && each.timestampMs <= unixMs)?.index ?? 0 },

@@ -7,10 +7,11 @@ import { Archive, savedPath } from '../archive.ts'
 import { tryDirectory } from '../commands.ts'
 import { timeoutMs } from '../day.ts'
 import { disguised, disguises } from '../disguises.ts'
+import { Drill } from '../drill.ts'
 import { Era } from '../era.ts'
 import { startAgain } from '../morning.ts'
 import { operateOnce } from '../operator.ts'
-import type { Files } from '../saved.ts'
+import { type Files, timeOf } from '../saved.ts'
 import { play, type Stage } from '../stage.ts'
 import { TotalLoss } from '../total-loss.ts'
 
@@ -66,6 +67,36 @@ test('a restore takes the backup with more entries, although a renamed one seems
     const files = disguised(saved, [nameAt(60_031)], disguises.prefixed)
     assert.deepEqual(archive.saved.contentsOf(files).backups, [later, earlier])
     assert.equal(comeBack(stage, archive, files), later.index)
+  }))
+
+test('beside a drill, a time stands for the later of two backups that end in the same millisecond', () =>
+  play('no application', (stage) => {
+    const { day, traffic, disasters } = stage
+    const archive = archiveOf(stage)
+    archive.withLog(day.first)
+    const drill = new Drill(day, archive)
+    saveRounds(stage, archive, 2)
+    day.run(2000)
+    drill.work()
+    drill.end()
+    const files = new Map([...archive.copy(day.first), ...(archive.ofDrills[0]?.at(-1) ?? [])])
+    day.run(10_000)
+    traffic.order()
+    for (const host of day.hosts) host.crash()
+    // The time of the entries stands still until the clocks have caught up.
+    day.pass('the clocks are set back', -9000)
+    traffic.catchUp()
+    const times = [0, 1].map(() => {
+      const backup = traffic.backUp(day.first)
+      const name = `${nameOfTime(new Date(day.unixMs))}.snapshot`
+      archive.saved.backups.set(name, backup)
+      files.set(name, backup.bytes)
+      return timeOf(day.era, backup.index)
+    })
+    assert.equal(times[0], times[1])
+    disasters.stop('none', false)
+    const loss = new TotalLoss(day, archive, files)
+    assert.equal(loss.tryPoint({ unixMs: times[0] ?? 0 })?.target.index, day.backups.at(-1)?.index)
   }))
 
 /** Harms the last log file but one. */
