@@ -79,6 +79,24 @@ describe('a change is refused', () => {
     assert.equal(leader().change(remove('n3')), 'not-ready')
   })
 
+  // With four voters, n2 and n3 cannot commit the no-op, but they would be a majority after n1 is removed. So would n1
+  // and n4 after n3 is removed, and n1 would then lead without the entries that n2 has committed.
+  it('while it could compete with the change of an earlier leader', () => {
+    const { cluster, n1 } = settled({ voters: 4 })
+    cluster.isolate('n1')
+    assert.equal(n1.change(remove('n3')), null)
+    cluster.advance(2 * electionTimeoutMaxMs)
+    cluster.tick('n2')
+    while (cluster.node('n2').role !== 'leader') cluster.deliver(cluster.network.shift() ?? assert.fail('n2 has lost'))
+    cluster.heal()
+    cluster.isolate('n1', 'n4')
+    cluster.run(2 * heartbeatIntervalMs)
+    const refusal = cluster.node('n2').change(remove('n1'))
+    cluster.run(10 * electionTimeoutMaxMs)
+    assert.equal(n1.role, 'leader')
+    assert.equal(refusal, 'not-ready')
+  })
+
   it('while an earlier change is not committed', () => {
     const { cluster, n1 } = settled()
     assert.equal(n1.change(add('n4')), null)

@@ -132,12 +132,13 @@ export const raftBugs: readonly PlantedBug[] = [
     directed: 'test/alone/raft/membership.test.ts: while an earlier change is not committed',
   },
   {
-    ...bugs('members changed before the first commit of the term', [
-      ['server/raft/membership.ts', "if (commitIndex < role.noopIndex) return 'not-ready'", ''],
-      // A member counts as caught up only when it has the no-op, which hides the bug.
-      ['server/raft/membership.ts', 'return progress.hasCaughtUp && ', 'return '],
-    ]),
-    directed: 'test/alone/raft/membership.test.ts: before the leader has committed an entry of its term',
+    ...bug(
+      'members changed before the first commit of the term',
+      'server/raft/membership.ts',
+      "if (commitIndex < role.noopIndex) return 'not-ready'",
+      '',
+    ),
+    directed: 'test/alone/raft/membership.test.ts: while it could compete with the change of an earlier leader',
   },
   {
     ...bug(
