@@ -20,6 +20,7 @@ import type { Profile } from '../../profile.ts'
 import { calmProfile, Scene } from '../../scene.ts'
 import { Erasures } from '../erasures.ts'
 import { filesWith, markOf } from '../marks.ts'
+import { Remedies } from '../remedies.ts'
 
 const calm = calmProfile(3)
 const shortLog = { raft: { ...calm.raft, maxLogEntries: 2 } }
@@ -43,6 +44,10 @@ class Customer {
       this.#erasures.deleted([this.mark], index)
       return this.#erasures.erase()
     })
+  }
+
+  get holders() {
+    return this.#erasures.holders
   }
 
   /** Why members hold the data, according to the last answer. */
@@ -257,12 +262,22 @@ test('an application without snapshots keeps its log', () => {
   })
 })
 
-test('an instance that is set aside counts as a holder', () =>
+test('an instance that is set aside counts as a holder, until the operator repairs it as the remedy says', () =>
   playWithApplication({}, (scene, leader, wrong) => {
     const customer = new Customer(scene)
     setAside(scene, wrong, leader)
     customer.forget()
     customer.isHeldBy(wrong, /set aside/)
+    const advised = new Set<Member>()
+    const remedies = new Remedies(scene, (member) => advised.add(member))
+    scene.run(5000)
+    remedies.apply(customer.holders)
+    assert.deepEqual(
+      [...advised].map(({ id }) => id),
+      [wrong.id],
+    )
+    scene.result(leader.node?.repair(wrong.id, leader.id, 20_000))
+    customer.isErased()
   }))
 
 // Seed 709809868: the member counted as erased, and then saved the old state of its application in a file.

@@ -16,9 +16,3 @@ test('random histories erase the jobs of customers, during the faults and after 
   const seeds = chooseSeeds({ from: testSeed, count: 200, only: ['erasures'], without })
   assert.deepEqual(missing(await runKept(seeds, { without, isEnough: (sofar) => missing(sofar).length === 0 })), [])
 })
-
-test('the operator repairs an instance that returns with a wrong state only for the last erasure', async () => {
-  const [report] = await runKept([67], {})
-  assert.ok(report !== undefined && 'erasure completed after the faults' in report.situations)
-  assert.ok('instance repaired' in report.situations)
-})
