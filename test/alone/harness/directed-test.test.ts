@@ -19,13 +19,13 @@ const program = compileText(
 )
 
 test('only the failure of the named test counts', async () => {
-  assert.equal(await outcomeOf(await program, 'sound test', 'sound|another'), 'passes')
+  assert.equal((await outcomeOf(await program, 'sound test', 'sound|another')).kind, 'passes')
 })
 
 test('the failure of a subtest counts, also with a character that the report escapes', async () => {
-  assert.equal(await outcomeOf(await program, 'child #1', 'parent|child'), 'fails')
+  assert.equal((await outcomeOf(await program, 'child #1', 'parent|child')).kind, 'fails')
 })
 
 test('a process that keeps writing after the failure is ended', async () => {
-  assert.equal(await outcomeOf(await program, 'talkative', 'talkative'), 'fails')
+  assert.equal((await outcomeOf(await program, 'talkative', 'talkative')).kind, 'fails')
 })

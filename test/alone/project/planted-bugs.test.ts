@@ -1,18 +1,16 @@
-// `npm run sim:bugs` hunts the planted bugs, which takes minutes. This file only checks that each bug can still be
-// planted.
+// `npm run sim:bugs` hunts the planted bugs, which takes minutes. `npm run check` checks their anchors.
 
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import test from 'node:test'
+import { allBugs } from '../../sim/bugs/lists.ts'
 import { plantedBugs } from '../../sim/bugs/planted-bugs.ts'
 import { parseDirected } from '../../sim/driver/directed-test.ts'
 
-test('the anchor of every planted bug occurs exactly once in the source', () => {
-  const lost = plantedBugs.filter(({ patches }) =>
-    patches.some(({ file, find }) => readFileSync(file, 'utf8').split(find).length !== 2),
-  )
+test('no two planted bugs have the same name', () => {
+  const names = allBugs.map(({ name }) => name)
   assert.deepEqual(
-    lost.map(({ name }) => name),
+    names.filter((name, at) => names.indexOf(name) !== at),
     [],
   )
 })

@@ -1,7 +1,7 @@
 // For each checker, the planted bugs that it must catch in real processes, with the faults that bring them out.
 
 import { bug, type PlantedBug } from '../../sim/bugs/bug.ts'
-import { plantedBugs } from '../../sim/bugs/planted-bugs.ts'
+import { plantedBug as planted } from '../../sim/bugs/planted-bugs.ts'
 import type { Receiver } from './programs/settings.ts'
 
 export interface Hunt {
@@ -11,12 +11,6 @@ export interface Hunt {
   readonly minutes: number
   /** Default: hooks. */
   readonly receiver?: Receiver
-}
-
-function planted(name: string): PlantedBug {
-  const found = plantedBugs.find((each) => each.name === name)
-  if (found === undefined) throw new Error(`Cannot plant the bug "${name}": test/sim/bugs/ no longer has it`)
-  return found
 }
 
 /** The simulator's bug of this kind needs monotonic clocks that run wrong. */
@@ -38,7 +32,7 @@ const lostJob = bug(
 // The simulator does not run `defineMachine`.
 const earlyTimer = bug('timer runs early', 'js/machine/replica.ts', '.due(nowMs)', '.due(nowMs + 500)')
 const keptChanges = bug(
-  'failed command keeps its changes',
+  'failed command commits its drafts',
   'js/machine/atomic-state.ts',
   'return { error: withoutDrafts(error) }',
   'this.#hasher.commit(drafts.review()); return { error: withoutDrafts(error) }',

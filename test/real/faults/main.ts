@@ -4,6 +4,8 @@
 
 import { parseArgs } from 'node:util'
 import { messageOf } from '../../../src/server/base/errors.ts'
+import { isCrash } from '../../sim/driver/crashes.ts'
+import { describeMisfit, findMisfits } from '../../sim/driver/misfits.ts'
 import { describeReport } from '../../tools/cluster/exactly-once/report.ts'
 import { soak } from '../../tools/cluster/exactly-once/soak.ts'
 import { type Scenario, type Size, scenarios } from '../../tools/cluster/scenarios/long-forms.ts'
@@ -116,10 +118,17 @@ function runInNamespaces(hunt: Hunt | null) {
 async function runHunts(name: string): Promise<void> {
   const chosen = hunts.filter(({ bug }) => name === 'all' || name === bug.name)
   if (chosen.length === 0) refuse(`Not a planted bug: ${name}`)
+  const misfits = await findMisfits(chosen.map(({ bug }) => bug))
+  for (const [bug, reason] of misfits) console.log(describeMisfit(bug, reason))
+  if (misfits.size > 0) process.exit(1)
   for (const hunt of chosen) {
     const findings = await runInNamespaces(hunt)
     if (findings === null) continue
-    const isCaught = findings.some(({ checker, violations }) => checker.name === hunt.checker && violations.length > 0)
+    // A process that has crashed makes many checkers fail, whatever the bug was meant to do.
+    const crash = findings.flatMap(({ violations }) => violations).find(({ what }) => isCrash(what))
+    if (crash !== undefined) console.log(describeMisfit(hunt.bug, crash.what))
+    const hasFailed = findings.some(({ checker, violations }) => checker.name === hunt.checker && violations.length > 0)
+    const isCaught = hasFailed && crash === undefined
     console.log(`The checker "${hunt.checker}" ${isCaught ? 'caught' : 'MISSED'} the bug "${hunt.bug.name}".\n`)
     if (!isCaught) process.exitCode = 1
   }

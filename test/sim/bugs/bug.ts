@@ -6,7 +6,10 @@ import type { Part } from '../whole/plan.ts'
 export interface PlantedBug {
   readonly name: string
   readonly patches: readonly Patch[]
+  /** A test that fails with the bug and passes without it, as `test/folder/file.test.ts: words of the title`. */
   readonly directed?: string
+  /** Only a failure that matches this counts. By default, every failure counts that is not a crash. */
+  readonly failsWith?: RegExp
   /** Only histories with sessions reach the bug. */
   readonly needsSessions?: boolean
   /** Only those of them that have workflows reach the bug. */

@@ -75,7 +75,7 @@ export const erasureBugs: readonly PlantedBug[] = [
       'erasure closes its mark before it reports a failed sync',
       files,
       'await createTemporary(disk, ',
-      "await ((path) => disk.open(path, 'create').then((file) => file.sync().finally(() => file.close())))(",
+      "await ((path: string, _write: unknown) => disk.open(path, 'create').then((file) => file.sync().finally(() => file.close())))(",
     ),
   ),
   ...inScene('past segments go', bug('erasure keeps past segments', files, 'space.dropPast()', '')),

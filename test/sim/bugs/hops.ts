@@ -79,7 +79,12 @@ export const hopBugs: readonly PlantedBug[] = [
     directed: `${ofRaft}: a follower commits early only if`,
   },
   {
-    ...bug('told index outlasts its term', 'server/raft/state.ts', 'toldIndex: 0', 'toldIndex: s.role.toldIndex ?? 0'),
+    ...bug(
+      'told index outlasts its term',
+      'server/raft/state.ts',
+      'toldIndex: 0',
+      "toldIndex: 'toldIndex' in s.role ? s.role.toldIndex : 0",
+    ),
     directed: `${ofRaft}: a follower forgets what it was told`,
   },
   // What must include the told entries

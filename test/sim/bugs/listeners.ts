@@ -52,13 +52,16 @@ export const listenerBugs: readonly PlantedBug[] = [
     'return !lacksRoom(',
     'return false && !lacksRoom(',
   ),
-  bug(
-    'probe races with a batch',
-    listener,
-    'return this.#probe(source, this.#probes)',
-    `this.probing ??= this.#probe(source, this.#probes).then(() => { this.probing = null; this.#sleeper.wake() })
+  {
+    ...bug(
+      'probe races with a batch',
+      listener,
+      'return this.#probe(source, this.#probes)',
+      `(this as any).probing ??= this.#probe(source, this.#probes).then(() => { (this as any).probing = null; this.#sleeper.wake() })
     if (probeInMs === 0) return this.#sleeper.sleep()`,
-  ),
+    ),
+    failsWith: /^a probe never overlaps a batch/,
+  },
   bug(
     'probe sent before the commands',
     listener,

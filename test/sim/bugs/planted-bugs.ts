@@ -1,6 +1,5 @@
-// Faults that production code must never have, each as a change of its source text. The run stops when an anchor does
-// not occur exactly once, because the code has changed and the bug has to be planted again. `directed` names a test
-// that fails with the bug, because a seed catches it only until the code changes.
+// Faults that production code must never have, each as a change of its source text. `npm run check` says which bugs
+// to edit after the code has changed. A directed test is better than a seed, which catches a bug only until then.
 // A bug is listed under the folder of the first file that it changes. Jobs, workflows, room, instances, disks,
 // hops, sagas and the whole stack have their own lists.
 
@@ -66,3 +65,9 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...wholeStackBugs,
   ...sagaBugs,
 ]
+
+export function plantedBug(name: string): PlantedBug {
+  const found = plantedBugs.find((each) => each.name === name)
+  if (found === undefined) throw new Error(`Cannot plant the bug "${name}": test/sim/bugs/ no longer has it`)
+  return found
+}

@@ -266,22 +266,18 @@ export const storageBugs: readonly PlantedBug[] = [
     directed: 'test/alone/storage/snapshots/snapshots.test.ts: the storage fails when the disk fails at',
   },
   // Moved machines, and several clusters with one name
-  {
-    ...bugs('two founders win the same members', [
-      [
-        'server/storage/small-files/newcomer-file.ts',
-        'if (founder === this.#founder) return this.#incarnation',
-        'return this.#incarnation',
-      ],
-      [
-        'server/founding/search.ts',
-        'if (this.#founding !== null && this.#founding.by !== founder)',
-        'if (founder === null)',
-      ],
-      // The losing cluster would give way, which hides the bug.
-      ['server/node/members/rivals.ts', 'return other.hasQuorum && isStronger(other, this.#strength)', 'return false'],
-    ]),
-    directed:
-      'test/alone/founding/slow/search.test.ts: two machines with the NODE_ID of the founder found at most one cluster, whichever of them the others reach',
-  },
+  bugs('two founders win the same members', [
+    [
+      'server/storage/small-files/newcomer-file.ts',
+      'if (founder === this.#founder) return this.#incarnation',
+      'return this.#incarnation',
+    ],
+    [
+      'server/founding/search.ts',
+      'if (this.#founding !== null && this.#founding.by !== founder)',
+      'if (founder === null)',
+    ],
+    // The losing cluster would give way, which hides the bug.
+    ['server/node/members/rivals.ts', 'return other.hasQuorum && isStronger(other, this.#strength)', 'return false'],
+  ]),
 ]

@@ -122,7 +122,7 @@ export const storeBugs: readonly PlantedBug[] = [
       'transaction applied in part',
       'server/store/transactions.ts',
       "if (typeof growth === 'string') return",
-      "if (typeof growth === 'string' && at > 0) carryOut(tables, changes[0])\nif (typeof growth === 'string') return",
+      "if (typeof growth === 'string' && at > 0) carryOut(tables, transaction.changes[0])\nif (typeof growth === 'string') return",
     ),
     bug(
       'transaction exceeds the byte limit',
@@ -166,12 +166,7 @@ export const storeBugs: readonly PlantedBug[] = [
       directed:
         'test/alone/node/whole/time/scheduler.test.ts: no command follows the deletion of its schedule, while other schedules run',
     },
-    bug(
-      'due times begin again with the same definition',
-      'server/store/schedules.ts',
-      '= isSame ? old',
-      '= false ? old',
-    ),
+    bug('due times begin again with the same definition', 'server/store/schedules.ts', '= isSame ? old : ', '= '),
     // Jobs
     bug(
       'job lost with its worker',

@@ -145,7 +145,16 @@ export const wholeStackBugs: readonly PlantedBug[] = [
         ],
         ['js/machine/reading.ts', "import { reading } from './guards.ts'", "import { writing } from './guards.ts'"],
       ]),
-      bug('late use of a draft ends the process', 'js/machine/running.ts', '        ignoreRejections(error)\n', ''),
+      {
+        ...bug(
+          'late use of a draft ends the process',
+          'js/machine/running.ts',
+          '        ignoreRejections(error)\n',
+          '',
+        ),
+        // The product throws this TypeError on purpose. The bug leaves it unhandled.
+        failsWith: /^no rejection is unhandled: TypeError: Cannot use /,
+      },
       bug(
         'failed command keeps its changes',
         'js/machine/replica.ts',

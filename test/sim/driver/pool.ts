@@ -1,7 +1,8 @@
 // Runs histories in several processes at the same time, until `onReport` returns false.
 
 import { type ChildProcess, fork } from 'node:child_process'
-import { createHash } from 'node:crypto'
+import { randomUUID } from 'node:crypto'
+import { rm } from 'node:fs/promises'
 import { compiledPath, compilePrograms, type Patch } from '../../../scripts/build/compile.ts'
 import { lessInlining } from '../../../scripts/test/optimiser.ts'
 import type { AnyFaultKind } from '../seed.ts'
@@ -26,9 +27,22 @@ const seedsPerOrder = 4
 /** Every core has a worker already, so helper threads would only add cost. */
 const engineFlags = [...lessInlining, '--single-threaded-gc', '--min-semi-space-size=16', '--no-flush-bytecode']
 
-/** Rejects when a worker process ends unexpectedly. */
+/** Rejects when a worker process ends unexpectedly, or when `onReport` throws. */
 export async function runSeeds(options: PoolOptions): Promise<void> {
-  const program = await compileWorker(options.patches ?? [])
+  const { patches = [] } = options
+  const worker = 'test/sim/worker.ts'
+  if (patches.length === 0) return await runWorkers(compiledPath(worker), options)
+  // Each run has a folder of its own, so that programs with different bugs can run at the same time.
+  const variant = `simulator-${randomUUID()}`
+  try {
+    await compilePrograms([worker], { patches, variant })
+    await runWorkers(compiledPath(worker, variant), options)
+  } finally {
+    await rm(compiledPath('', variant), { recursive: true, force: true })
+  }
+}
+
+async function runWorkers(program: string, options: PoolOptions): Promise<void> {
   const waiting = [...options.seeds].reverse()
   const workers = new Set<ChildProcess>()
   await new Promise<void>((resolve, reject) => {
@@ -59,8 +73,12 @@ export async function runSeeds(options: PoolOptions): Promise<void> {
       })
       worker.on('message', (report: Report) => {
         if (!workers.has(worker)) return
-        if (!options.onReport(report)) finish(null)
-        else if (--pending === 0) order()
+        try {
+          if (!options.onReport(report)) finish(null)
+          else if (--pending === 0) order()
+        } catch (error) {
+          finish(error as Error)
+        }
       })
       worker.on('exit', (code) => {
         if (workers.has(worker)) finish(new Error(`A process of the simulator ended with ${code}:\n${stderr}`))
@@ -68,13 +86,4 @@ export async function runSeeds(options: PoolOptions): Promise<void> {
       order()
     }
   })
-}
-
-/** Each set of patches has a folder of its own, so that programs with different bugs can run at the same time. */
-async function compileWorker(patches: readonly Patch[]): Promise<string> {
-  const worker = 'test/sim/worker.ts'
-  if (patches.length === 0) return compiledPath(worker)
-  const variant = `simulator-${createHash('sha256').update(JSON.stringify(patches)).digest('hex').slice(0, 12)}`
-  await compilePrograms([worker], { patches, variant })
-  return compiledPath(worker, variant)
 }

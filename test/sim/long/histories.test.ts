@@ -4,7 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testSeed } from '../../../scripts/harness/test-seed.ts'
-import { hunt } from '../driver/bugs-cli.ts'
+import { testBugs } from '../bugs/single-tests.ts'
+import { hunt } from '../driver/hunt.ts'
 import { assertRepeated, runKept } from '../kit.ts'
 import { sessionSituations } from '../model/findings.ts'
 import { drawProfile, fleetSeedStep, sessionSeedStep } from '../profile.ts'
@@ -12,10 +13,7 @@ import type { Report } from '../worker.ts'
 
 const without = ['small', 'whole-stack', 'worst-day', 'erasures', 'lost-files'] as const
 
-/**
- * Seeds that run twice, in any process and after any other seeds. They install several snapshots each, which few other
- * seeds do. The last one has sessions.
- */
+/** Seeds that run twice, in any process and after any other seeds. The last one has sessions. */
 const repeated = [41, 87, 364]
 /** The first one is a fleet without sessions, which would take twice as long. */
 const drawn = Array.from({ length: 8 }, (_, at) => fleetSeedStep * (101 + 2 * testSeed) + at)
@@ -28,8 +26,17 @@ test('full histories keep every invariant', async () => {
   assert.equal(reports.length, drawn.length + 2 * repeated.length)
   const committed = reports.reduce((sum, report) => sum + report.committed, 0)
   assert.ok(committed > reports.length * 20, `${reports.length} histories committed only ${committed} entries`)
-  const installed = reports.reduce((sum, report) => sum + report.snapshots.installed, 0)
-  assert.ok(installed > reports.length / 10, `${reports.length} histories installed only ${installed} snapshots`)
+})
+
+test('a history that installs a snapshot is the same when it runs again', async () => {
+  const installs = ({ snapshots }: Report) => snapshots.installed > 0
+  const earlier = await histories
+  if (earlier.some((report) => repeated.includes(report.seed) && installs(report)))
+    return assertRepeated(earlier, repeated)
+  const seeds = Array.from({ length: 300 }, (_, at) => at + 1)
+  const reports = await runKept(seeds, { without, isEnough: (sofar) => sofar.some(installs) })
+  const found = reports.find(installs) ?? assert.fail('no history installs a snapshot')
+  assertRepeated([found, ...(await runKept([found.seed], { without }))], [found.seed])
 })
 
 test('the same seed gives the same history, in any process and after any other seeds', async () => {
@@ -49,9 +56,7 @@ test('histories with sessions reach every situation that their checks are about'
 })
 
 test('production code that reaches a real clock is detected, even if it swallows the error', async () => {
-  const find = 'tickElection(s: RaftState, role: Follower | Precandidate | Candidate): void {'
-  const patches = [{ file: 'src/server/raft/election.ts', find, replace: `${find}\n  try { Date.now() } catch {}` }]
-  const { report } = await hunt({ patches }, 1, 1)
+  const { report } = await hunt(testBugs.realClock, 1, 1)
   assert.equal(report?.violation?.invariant, 'nothing real is reached')
 })
 

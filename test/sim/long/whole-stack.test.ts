@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testSeed } from '../../../scripts/harness/test-seed.ts'
-import { hunt } from '../driver/bugs-cli.ts'
+import { testBugs } from '../bugs/single-tests.ts'
+import { hunt } from '../driver/hunt.ts'
 import { chooseSeeds } from '../driver/selections.ts'
 import { assertRepeated, runKept } from '../kit.ts'
 import { drawPlan, receivers } from '../whole/plan.ts'
@@ -28,18 +29,10 @@ test('a whole-stack seed gives the same history, in any process and after any ot
   assertRepeated(await histories, repeated)
 })
 
-const escapes = {
-  'fs.statSync': "process.getBuiltinModule('node:fs').statSync('.')",
-  'net.Socket.connect': "new (process.getBuiltinModule('node:net').Socket)().connect(1, '127.0.0.1')",
-  'process.uptime': 'process.uptime()',
-}
-
 test('a client that reaches a real file, socket or clock is detected, even if it swallows the error', async () => {
-  for (const [what, code] of Object.entries(escapes)) {
-    const find = 'export function createClient(options: ClientOptions = {}): Client {'
-    const patches = [{ file: 'src/js/client/client.ts', find, replace: `${find}\n  try { ${code} } catch {}` }]
-    const { report } = await hunt({ patches, needsWholeStack: [] }, 1, 1)
+  for (const bug of testBugs.escapes) {
+    const { report } = await hunt(bug, 1, 1)
     assert.equal(report?.violation?.invariant, 'nothing real is reached')
-    assert.ok(report.violation.message.includes(`reached ${what}\n`), report.violation.message)
+    assert.ok(report.violation.message.includes(`reached ${bug.name}\n`), report.violation.message)
   }
 })

@@ -262,7 +262,7 @@ test('a signal that is set on a running job blocks it at its next wait, and a me
   send(kit, 'paid')
   assert.equal(kit.job('w').state, 'blocked')
   update(kit, { meta: [['awaits:approval', null]] })
-  assert.deepEqual([kit.job('w').state, records(kit)['wait!paid'].received], ['running', true])
+  assert.deepEqual([kit.job('w').state, records(kit)['wait!paid']?.received], ['running', true])
 })
 
 test('the children of one step wake their parent, beside a sleep and beside other children', () => {

@@ -9,19 +9,15 @@ import { ClusterProcesses, patientElections, type Status } from '../../../../scr
 import { until } from '../../../../scripts/harness/until.ts'
 import { since } from '../../../../src/common/cluster-version.ts'
 import { type Client, createClient } from '../../../../src/js/client/client.ts'
+import { testBugs } from '../../../sim/bugs/single-tests.ts'
 
 const ids = ['n1', 'n2', 'n3']
-const wrongCount = {
-  file: 'src/server/store/jobs/adding.ts',
-  find: 'queue.totals.added++',
-  replace: "queue.totals.added += added.queue === 'poison' ? 2 : 1",
-}
 
 let cluster: ClusterProcesses
 let client: Client
 
 before(async () => {
-  const faulty = await compileText('differing-store', "import './src/main.ts'", [wrongCount])
+  const faulty = await compileText('differing-store', "import './src/main.ts'", testBugs.wrongCount.patches)
   cluster = await ClusterProcesses.prepare({ size: 3, env: () => ({ ...patientElections, COMPARE_STORES_MS: '200' }) })
   cluster.start('n1')
   cluster.start('n2')

@@ -80,16 +80,12 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
     ),
     directed: 'test/alone/node/whole/members/rivals.test.ts: a cluster gives way while a stronger one answers',
   },
-  {
-    ...bug(
-      'smaller of two clusters continues',
-      'server/node/members/rivals.ts',
-      'if (other.voters !== own.voters) return other.voters > own.voters',
-      'if (other.voters !== own.voters) return other.voters < own.voters',
-    ),
-    directed:
-      'test/alone/node/whole/members/rivals.test.ts: of any two clusters that were founded separately, exactly one continues',
-  },
+  bug(
+    'smaller of two clusters continues',
+    'server/node/members/rivals.ts',
+    'if (other.voters !== own.voters) return other.voters > own.voters',
+    'if (other.voters !== own.voters) return other.voters < own.voters',
+  ),
   {
     ...bug(
       'both of two clusters give way',

@@ -10,8 +10,8 @@ export const nodeSessionsBugs: readonly PlantedBug[] = [
       'server/node/services/sessions/sessions.ts',
       'this.#askedMs = askedMs',
       `this.#askedMs = askedMs
-    this.hasLed = this.#core.leader()?.self ?? this.hasLed
-    if (this.hasLed && this.#core.leader() === null) this.#confirm(askedMs)`,
+    if (this.#core.raft.leader !== null) Reflect.set(this, 'hasLed', this.#core.raft.role.name === 'leader')
+    else if (Reflect.get(this, 'hasLed')) this.#confirm(askedMs)`,
     ),
     bug(
       'session confirmed by a read lease',

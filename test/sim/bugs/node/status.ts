@@ -18,16 +18,19 @@ export const untrueStatuses: readonly PlantedBug[] = [
     ' || this.#isOver(this.#verdict, nowMs)',
     '',
   ),
-  bug(
-    'failing calls forgotten at a restart',
-    'server/node/wiring/duties.ts',
-    'new SymptomKeeper(options, parts.symptoms)',
-    '{ tick() {} }',
-  ),
 ].map((each) => ({ ...each, directed: 'test/sim/status/long/truth.test.ts: the status shows' }))
 
 export const nodeStatusBugs: readonly PlantedBug[] = [
   ...untrueStatuses,
+  {
+    ...bug(
+      'failing calls forgotten at a restart',
+      'server/node/wiring/duties.ts',
+      'new SymptomKeeper(options, parts.symptoms)',
+      '{ tick(_nowMs: number) {} }',
+    ),
+    directed: 'test/sim/status/long/truth.test.ts: failing commands on a node that also keeps crashing',
+  },
   {
     ...bug(
       'calls count as failing only above three quarters',
