@@ -1,6 +1,7 @@
 // Every list of planted bugs. `npm run check` finds the bugs in them that no longer fit the source.
 // Add a new list here.
 
+import { exploredBugs } from '../../alone/raft/explore/bugs.ts'
 import { hunts } from '../../real/faults/bugs.ts'
 import type { PlantedBug } from './bug.ts'
 import { plantedBugs } from './planted-bugs.ts'
@@ -10,6 +11,7 @@ import { testBugs } from './single-tests.ts'
 const lists: Readonly<Record<string, readonly PlantedBug[]>> = {
   'test/sim/bugs': [...plantedBugs, ...Object.values(testBugs).flat()],
   'test/real/faults': hunts.map(({ bug }) => bug),
+  'test/alone/raft/explore': exploredBugs,
 }
 
 export const bugFolders = Object.keys(lists)

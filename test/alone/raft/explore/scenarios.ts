@@ -181,7 +181,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     ...threeAndLearner,
     start: [...ledBy('abcd'), ['a', 'propose'], ['settle', 'ad']],
     budget: [once('a', 'promote d'), once('b', 'read')],
-    maxStates: 4_000_000,
+    maxStates: 6_700_000,
     isOnlyInSoak: true,
     finds: { 'read ignores the told index': staleRead },
   },
