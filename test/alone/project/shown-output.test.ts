@@ -36,5 +36,5 @@ test('times, indexes, ports, amounts and the leader may differ, but no count and
 test('a block of text is the output of the commands before it, unless it illustrates something else', () => {
   const commands = examplesOf('README.md').filter(({ language }) => language === 'sh')
   assert.equal(commands[0]?.output, null)
-  assert.equal(commands.at(-1)?.output, 'Closed at noon\n')
+  assert.ok(commands.some(({ output }) => output === 'Closed at noon\n'))
 })

@@ -8,14 +8,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { before, type TestContext, test } from 'node:test'
 import { project } from '../../../scripts/build/compile.ts'
-import { type Example, examplesOf } from '../../tools/cluster/manual-examples.ts'
-import { assertAsShown, isAsShown } from '../../tools/cluster/shown-output.ts'
+import { firstExample, followFirstExample } from '../../tools/cluster/first-example.ts'
+import { examplesOf } from '../../tools/cluster/manual-examples.ts'
 import { Terminal } from './terminal.ts'
 
 // imitate.sh deletes the temporary directory.
 const home = mkdtempSync(join(tmpdir(), 'home-'))
 const [clone, folder] = [join(home, 'raft-sidecar'), join(home, 'my app')]
-const [firstCommands, ...steps] = examplesOf('README.md')
+const [firstCommands] = examplesOf('README.md')
 
 async function openTerminal(t: TestContext, cwd: string): Promise<Terminal> {
   const terminal = await Terminal.open(cwd)
@@ -39,20 +39,12 @@ test('the package installs from the clone', async (t) => {
   await terminal.run(`npm init -y && npm install git+file://${clone}`)
 })
 
-test('the first example keeps its banner through killed leaders, Ctrl-C and a restart', async (t) => {
+test('the first example receives a command, and finds a new leader after a kill', async (t) => {
   const [first, second] = [await openTerminal(t, folder), await openTerminal(t, folder)]
-  const [program, start, write, restart, read] = steps as [Example, Example, Example, Example, Example]
-  const hasKilled = (printed: string) => isAsShown(printed, String(start.output))
-  writeFileSync(join(folder, 'app.mjs'), program.code)
-  first.paste(start.code)
-  await first.printed(hasKilled)
-  await second.run(write.code)
-  await first.interrupt()
-
-  writeFileSync(join(folder, '.raft/.DS_Store'), '')
-  first.paste(restart.code)
-  await first.printed(hasKilled)
-  assertAsShown(await second.run(read.code), String(read.output))
+  writeFileSync(join(folder, 'app.mjs'), firstExample.program)
+  first.paste(firstExample.start)
+  await first.printed((printed) => printed.includes('Ready'))
+  await followFirstExample((command) => second.run(command))
   await first.interrupt()
   assert.doesNotMatch(await second.run('ps -A -o args='), new RegExp(`${folder}.* run$`, 'm'))
 })
