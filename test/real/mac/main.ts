@@ -49,6 +49,20 @@ test('the first example receives a command, and finds a new leader after a kill'
   assert.doesNotMatch(await second.run('ps -A -o args='), new RegExp(`${folder}.* run$`, 'm'))
 })
 
+test("dev keeps its data through Ctrl-C and a restart, beside the Finder's files", async (t) => {
+  const [first, second] = [await openTerminal(t, folder), await openTerminal(t, folder)]
+  async function underDev(words: string): Promise<string> {
+    first.paste('npx raft-sidecar dev --nodes 3 --data .raft')
+    await first.printed((printed) => printed.includes('Ready'))
+    const printed = await second.run(`node_modules/.bin/raft-sidecar ${words}`)
+    await first.interrupt()
+    return printed
+  }
+  await underDev('set banner closed')
+  writeFileSync(join(folder, '.raft/.DS_Store'), '')
+  assert.equal(await underDev('get banner'), '"closed"\n')
+})
+
 test("a user's test starts a node with raft-sidecar/testing", async (t) => {
   writeFileSync(join(folder, 'mails.test.mjs'), String(examplesOf('docs/testing.md')[0]?.code))
   const terminal = await openTerminal(t, folder)
