@@ -73,7 +73,9 @@ async function readKept(core: Uses, kept: KeptCommands, page: Page): Promise<Com
     return { end, next, half: Math.floor((next - end) / 2) }
   })
   const movedBy = isShifted ? shift : gaps.find(({ end, next, half }) => after > end + half && after < next)?.half
-  if (movedBy === undefined && !(isSure && (after >= kept.from || after === kept.after))) return null
+  // Only skipped commands lie between `kept.after` and `kept.from`.
+  const isAtSkipped = kept.after !== null && after > kept.after && core.store.skips.skipOf(after) !== null
+  if (movedBy === undefined && !(isSure && (after >= kept.from || after === kept.after || isAtSkipped))) return null
   // Accept a shifted position only if it maps back to a command from before the restore. Otherwise it may be a real
   // index of another restored cluster, which an operator has since undone.
   if (movedBy !== undefined && (await kept.read(after - movedBy, 0))[0]?.index !== after - movedBy) return null

@@ -21,7 +21,7 @@ import { unskippedBefore } from './unskipped.ts'
 
 type Uses = CoreWith<
   'beginning' | 'firstIndex' | 'kept' | 'members' | 'raft' | 'readLog' | 'receiver' | 'restoredListeners' | 'store',
-  'clock' | 'delivery' | 'storage' | 'transport'
+  'clock' | 'delivery' | 'listener' | 'storage' | 'transport'
 >
 
 /** How many times a member is asked about the command, if the decision to skip does not depend on its answer. */

@@ -86,8 +86,7 @@ test('a dump fits a backup that was taken while a command blocked delivery, if t
     { probing },
   ))
 
-// The skip names the command before it only if the log still has that command (node/writes/unskipped.ts).
-test('known limit: a dump is wrongly refused if its command had left the log when the next one was skipped', () =>
+test('a dump fits although its command had left the log when the next one was skipped', () =>
   play(
     'listeners with a timestamp',
     (stage) => {
@@ -97,7 +96,7 @@ test('known limit: a dump is wrongly refused if its command had left the log whe
       traffic.skip()
       const backup = traffic.backUp()
       disasters.stop('none', true)
-      assert.throws(() => tryDump(stage, backup, position), /That dump is too old/)
+      tryDump(stage, backup, position)
     },
     { probing, isCompacting: true },
   ))
