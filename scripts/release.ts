@@ -5,13 +5,12 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
-import { newestVersion } from '../src/common/cluster-version.ts'
 import { version as current, isOlder } from '../src/common/package.ts'
 import { project } from './build/compile.ts'
 import { extract, inHistory } from './harness/previous-release.ts'
 import { inScratchDirectory, PackagingError, run } from './package/release.ts'
 import { namedReleases } from './release/list.ts'
-import { type NamedRelease, readPages, withCurrentRelease, withVersionTable } from './release/pages.ts'
+import { readPages, withCurrentRelease } from './release/pages.ts'
 
 const unreleased = /^## Unreleased$/m
 const recorded = namedReleases.find(({ version }) => version === current)
@@ -67,20 +66,17 @@ async function changesFor(version: string, previous: string | undefined): Promis
     if (read(path).search(pattern) === -1) refuse(`${path} lacks ${pattern}. Correct scripts/release.ts.`)
     changes.set(path, read(path).replace(pattern, replacement))
   }
-  const releases: NamedRelease[] = [...namedReleases]
   if (recorded === undefined) {
     const commit = await findPrevious(previous ?? `refs/tags/v${current}`, refuse)
     const clusterVersion = await clusterVersionAt(commit)
-    releases.push({ version: current, clusterVersion })
     const row = `  { version: '${current}', commit: '${commit}', clusterVersion: ${clusterVersion} },\n`
     replace('scripts/release/list.ts', /^(?=\] as const$)/m, row)
   } else if (previous !== undefined && inHistory(previous) !== recorded.commit) {
     refuse(`scripts/release/list.ts records ${current} as commit ${recorded.commit}. Leave out --previous.`)
   }
-  releases.push({ version, clusterVersion: newestVersion })
 
   for (const [path, text] of readPages(project)) {
-    const changed = withVersionTable(withCurrentRelease(text, [current], version), releases)
+    const changed = withCurrentRelease(text, [current], version)
     if (changed !== text) changes.set(path, changed)
   }
   replace('CHANGELOG.md', unreleased, `## ${version}`)

@@ -4,18 +4,12 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 
-export interface NamedRelease {
-  readonly version: string
-  readonly clusterVersion: number
-}
-
 /** All files of these folders are written for users. Elsewhere, only Markdown is. */
 const forUsers = /^(docs|systemd|scripts\/containers|src\/python\/examples|test\/apps)\/|\.md$|^\.env\.example$/
 const notOurs = ['node_modules', 'dist', '.git']
 
 /** Three numbers that are not part of an IP address. */
 const anyVersion = /(?<!\d|\d\.)\d+\.\d+\.\d+(?!\.?\d)/g
-const versionTable = /^\| cluster version +\| releases? +\|\n\|[-| ]+\|\n((?:\|.*\n)+)/m
 
 /** Returns the text of each page, by its path. The changelog is left out, because it speaks of all releases. */
 export function readPages(root: string): ReadonlyMap<string, string> {
@@ -34,26 +28,15 @@ export function readPages(root: string): ReadonlyMap<string, string> {
 
 /**
  * Returns the text with `current` in each place that belongs to the current release. Such a place is the name of one of
- * our packages, or any mention of a release in `known`. A page keeps an earlier release with two numbers ("0.10"), with
- * words ("since 0.4.0", "0.4.0 or later"), or in the table of cluster versions.
+ * our packages, or any mention of a release in `known`. A page keeps an earlier release with two numbers ("0.10"), or
+ * with words ("since 0.4.0", "0.4.0 or later").
  */
 export function withCurrentRelease(text: string, known: readonly string[], current: string): string {
-  const table = versionTable.exec(text)
   return text.replace(anyVersion, (named: string, at: number) => {
     const [before, after] = [text.slice(Math.max(0, at - 40), at), text.slice(at + named.length)]
     if (/raft.sidecar([-_@:]|==|\S*@v)$/.test(before)) return current
-    const isInTable = table !== null && at > table.index && at < table.index + table[0].length
     const isHistory =
       /\b(since|from|before|until|up to) (release )?$/i.test(before) || /^ (or|and) (later|earlier)\b/.test(after)
-    return known.includes(named) && !isInTable && !isHistory ? current : named
+    return known.includes(named) && !isHistory ? current : named
   })
-}
-
-/** Writes the rows of the table of cluster versions, if the page has it. */
-export function withVersionTable(text: string, releases: readonly NamedRelease[]): string {
-  const rows = [...new Set(releases.map(({ clusterVersion }) => clusterVersion))].map((number) => {
-    const names = releases.filter(({ clusterVersion }) => clusterVersion === number).map(({ version }) => version)
-    return `| ${number} | ${names.join(', ').replace(/, (?=[^,]*$)/, ' and ')} |\n`
-  })
-  return text.replace(versionTable, (table, old: string) => table.slice(0, -old.length) + rows.join(''))
 }

@@ -49,7 +49,6 @@ test('a version counts in the name of a package, in output and in prose, but not
     'Backups since 0.4.0 open.',
     'Before release 0.4.0, it failed.',
     'It needs 0.4.0 or later.',
-    '| cluster version | release |\n|---|---|\n| 5 | 0.4.0 |\n',
   ])
     assert.equal(corrected(text), text)
 })
