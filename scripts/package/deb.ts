@@ -68,9 +68,8 @@ Cluster-Version: ${newestVersion}
 Section: net
 Priority: optional
 Description: Raft node beside each instance of your application
- Your service keeps running when a machine dies, without Redis, etcd or a
- database cluster. raft-sidecar is a Raft node in a small process beside each
- instance of your application.
+ raft-sidecar is a Raft node that runs beside each instance of your
+ application, so that your service survives the loss of a machine.
  .
  raft-sidecar-install makes it a service of systemd.
  The package contains a private copy of Node.js ${runtime.version}.
