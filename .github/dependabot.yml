@@ -12,6 +12,8 @@ updates:
       - dependency-name: bullmq-oldest
       - dependency-name: '@types/node'
         update-types: ['version-update:semver-major']
+      - dependency-name: '@nestjs/co*'
+        update-types: ['version-update:semver-major']
       - dependency-name: commander
         update-types: ['version-update:semver-major']
       - dependency-name: undici

@@ -5,6 +5,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
   Disks: [
     'The first promise for [a disk that goes back](../guarantees.md#a-disk-that-goes-back) excludes a sole voter, and a cluster of two voters while it adds a third.',
     'It also fails if a former leader was paused while the machine booted, and wakes up believing that it still leads.',
+    'The same holds for a candidate that was paused meanwhile, and then wins with votes from before the boot.',
     'A former leader that keeps running steps down in time. For that, a node waits after a boot until its machine has run for two election timeouts.',
     'A data directory that you set back without a boot gets only the second promise. Restarting a container does not count as a boot.',
     'Neither promise covers a disk that goes back to a time before every node ran release 0.8.',
