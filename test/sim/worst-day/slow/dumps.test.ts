@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Archive } from '../archive.ts'
 import { tryBackup } from '../commands.ts'
-import { type Backup, obstacleOf } from '../day.ts'
+import { type Backup, obstacleOf, timeoutMs } from '../day.ts'
 import { poison } from '../era.ts'
 import { startAgain } from '../morning.ts'
 import { copyBackups, copyFirstSnapshot, operateOnce } from '../operator.ts'
@@ -97,6 +97,29 @@ test('a dump fits although its command had left the log when the next one was sk
       const backup = traffic.backUp()
       disasters.stop('none', true)
       tryDump(stage, backup, position)
+    },
+    { probing, isCompacting: true },
+  ))
+
+// The dump lacks nothing, so it should fit. See "Restores" in docs/reference/limits.md.
+test('known failure: a dump whose command left the log is refused if the skipping node delivered the next one', () =>
+  play(
+    'listeners with a timestamp',
+    (stage) => {
+      const { day, traffic } = stage
+      const { position, rows } = day.first.app
+      compactPast(stage, position)
+      for (const { app } of day.others) app.isDown = true
+      const { index } = traffic.order()
+      day.until('the first listener takes the command', () => day.node.status().listener?.position === index)
+      day.result(day.node.skip(index, 'plain', timeoutMs))
+      // The operator makes the databases equal again.
+      day.first.app.load(rows)
+      for (const { app } of day.others) app.isDown = false
+      const backup = traffic.backUp()
+      for (const host of day.hosts) host.crash()
+      assert.ok(day.hosts.every(({ app }) => app.position === position))
+      assert.throws(() => tryDump(stage, backup, position), /That dump is too old/)
     },
     { probing, isCompacting: true },
   ))

@@ -108,6 +108,24 @@ test('a watch reads one command at a time through the unsure ends of two recover
     )
   }))
 
+test('a watch continues after a restore from a skipped command just before the kept commands', () =>
+  play('listeners with a timestamp', ({ day, traffic, disasters }) => {
+    const skipped = traffic.commit({ kind: 'json', payload: Buffer.from(poison) })
+    settle(day)
+    traffic.backUp()
+    const kept = [traffic.order().index, traffic.order().index]
+    const ending = disasters.stop('none', true)
+    disasters.restoreUntil(ending, ending.sureIndex)
+    settle(day, [day.first])
+    const read = (after: number) => day.result(day.node.readCommitted(after, 100, 100_000)).commands
+    assert.deepEqual(
+      read(skipped).map(({ index }) => index),
+      kept,
+    )
+    // The next entry is before the kept commands too, but it is not a skipped command.
+    assert.throws(() => read(skipped + 1), /this position is from another cluster/)
+  }))
+
 test('hooks continue after a recovery, although an earlier restore has kept the hold of a skipped command', () =>
   play('hooks without snapshots', ({ day, traffic, disasters }) => {
     traffic.backUp()
