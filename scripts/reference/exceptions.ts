@@ -49,7 +49,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
   ],
   Restores: [
     'A backup of release 0.9 or earlier may record the time of an entry that it lacks. If `restore --until` names exactly that millisecond, it can succeed without the last writes up to that time.',
-    '`--listener-at` can refuse a dump as too old although only skipped commands follow it. That can happen if the last command of the dump had left the log at the time of the skip and the node that took the skip had no listener waiting at that command, or if release 0.11 has restored the cluster to a point before the skip. "If no dump fits" in [the runbook](../operate/listener-databases.md#if-no-dump-fits) then loses nothing.',
+    '`--listener-at` can refuse a dump as too old although only skipped commands follow it. "If no dump fits" in [the runbook](../operate/listener-databases.md#if-no-dump-fits) then loses nothing. The refusal can occur if a snapshot had replaced the last command of the dump before the skip. To avoid that, run `skip` on a node whose listener is stuck at the command to skip. A dump at position 0 can be refused even then. So can any dump, if release 0.11 has restored the cluster to a point before the skip.',
     'Several entries can share a millisecond. If the newest log file is missing, and `restore --until` names exactly the millisecond at which the file before it ends, the restore can lack some of them. With an index instead of a time, neither case can occur.',
     'After `cluster restore --backup` on machines that are all new, a repeat goes back again if the directory has gained a later file of the old cluster, and no file of the new one. Its plan says which writes that loses, so read it, and do not repeat with `--yes`.',
   ],
