@@ -89,7 +89,7 @@ const usualSeconds =
 const seconds = positive('seconds', options.seconds ?? usualSeconds)
 const warmUpSeconds = positive(
   'warm-up',
-  options['warm-up'] ?? { zones: '1.5', tail: '7', footprint: '120' }[part] ?? '3',
+  options['warm-up'] ?? { zones: '1.5', tail: '7', footprint: '180' }[part] ?? '3',
 )
 const turns = { rounds, forMs: seconds * 1000, warmUpMs: warmUpSeconds * 1000 }
 const delays = {

@@ -109,9 +109,9 @@ It takes --case, --size (in MB), --warm-up (default 7) and --profile, which repe
   snapshot            50 MB in a machine: a snapshot of the instance that gets the writes
   compare             50 MB in a machine: "raft-sidecar compare"
 Cases of --part footprint, with a listener on every node. It takes --case, --size, --seconds and --warm-up:
-  node                the default, in about ten minutes: fresh clusters after --warm-up (default 120) idle seconds, at 10
+  node                the default, in about ten minutes: fresh clusters after --warm-up (default 180) idle seconds, at 10
                       and at 200 commands per second for --seconds (default 15), and after a burst; beside etcd
-  idle                only the idle clusters. Node.js returns memory itself after two minutes, so try --warm-up 30 too
+  idle                only the idle clusters. Node.js returns memory after two minutes, so try --warm-up 30 too
   hour                60 minutes at 10 commands per second: memory, and pauses of over 50 ms
 Only for --part zones and clients; with either option, the clients get both delays and use a follower:
   --hop-ms N        time of a message from one node to another, default 0.75
