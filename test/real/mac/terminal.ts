@@ -9,6 +9,8 @@ import { stripVTControlCharacters } from 'node:util'
 const [prompt, commandStart] = ['\x1b[?2004h', '\x1b[?2004l']
 /** The prompt holds the exit code of the last command. */
 const promptText = '[exit code %?]'
+/** After output without a final newline, zsh prints enough spaces to reach the next line. */
+const endOfPartialLine = /(?<=\S) {20,}\r/g
 
 export class Terminal {
   readonly #script: ChildProcessWithoutNullStreams
@@ -39,6 +41,7 @@ export class Terminal {
     return stripVTControlCharacters(printed)
       .replace(/^[^\n]*\n/, '')
       .replaceAll('\r\n', '\n')
+      .replace(endOfPartialLine, '\n')
       .replace(/^.*\r/gm, '')
   }
 
