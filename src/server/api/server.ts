@@ -43,6 +43,7 @@ import {
   type ConnectionBound,
   keepAliveTimeoutMs,
   maxConnections,
+  NotedResponse,
   requestTimeoutMs,
   statusConnections,
 } from './http/connections.ts'
@@ -300,7 +301,7 @@ function createListener(
   }
   const app: FastifyInstance = Fastify({
     logger: false,
-    http: { IncomingMessage: UpgradableRequest },
+    http: { IncomingMessage: UpgradableRequest, ServerResponse: NotedResponse },
     keepAliveTimeout: keepAliveTimeoutMs,
     requestTimeout: requestTimeoutMs,
     // The `onRequest` hook refuses requests during a shutdown instead, with problem+json.

@@ -56,6 +56,23 @@ test('garbage after a pending command is not answered, because the client would 
   assert.equal(node.proposals.length, 1)
 })
 
+// Node.js answers these requests itself, and tells no listener of them.
+for (const [what, first, status] of [
+  ['without a Host', 'GET /livez HTTP/1.1\r\n\r\n', 400],
+  ['with an unknown Expect', 'GET /livez HTTP/1.1\r\nhost: localhost\r\nexpect: foo\r\n\r\n', 417],
+] as const) {
+  test(`an upgrade right after a request ${what} only closes its connection`, async (t) => {
+    const { port, send } = await startApi(t)
+    const { socket, ended } = raw(port)
+    socket.write(
+      `${first}GET /v1/channel HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\nupgrade: raft-channel\r\n\r\n`,
+    )
+    assert.match(await ended, new RegExp(`^(HTTP/1\\.1 ${status} |$)`))
+    assert.doesNotMatch(await ended, / 101 /)
+    assert.equal((await send('POST', '/v1/commands', { headers: jsonType, body: '1' })).status, 200)
+  })
+}
+
 test('pipelined commands are answered in order', async (t) => {
   const { port, node } = await startApi(t)
   const release: ((command: AppliedCommand) => void)[] = []
