@@ -210,6 +210,15 @@ test('the default limit fits the heap, and both remedies for a limit that does n
   assert.equal(defaultStoreBytes(4096 * MiB), 1024 * MiB)
 })
 
+test('a large space for new objects does not raise the default limit of the store', () => {
+  function defaultWith(...young: string[]): number {
+    const flags = [...young, '--max-old-space-size=512']
+    const limit = execFileSync(process.execPath, [...flags, '-p', 'v8.getHeapStatistics().heap_size_limit'])
+    return defaultStoreBytes(usableHeapBytes(Number(limit), flags.join(' ')))
+  }
+  assert.equal(defaultWith('--max-semi-space-size=256'), defaultWith())
+})
+
 test('the derived heap holds the limit, never shrinks, and leaves the warning on a machine that is too small', () => {
   const [MiB, GiB] = [2 ** 20, 2 ** 30]
   const derive = (maxStoreBytes: number, memoryBytes: number) =>
