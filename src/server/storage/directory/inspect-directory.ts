@@ -190,7 +190,9 @@ async function inspectSnapshots(
         throw error
       },
     )
-    snapshots.push({ name, ...id, sizeBytes, damage })
+    // A running node shrinks a snapshot after it has removed the name, which looks like damage.
+    if (damage === null || (await disk.list(directory)).includes(name))
+      snapshots.push({ name, ...id, sizeBytes, damage })
   }
   return snapshots
 }

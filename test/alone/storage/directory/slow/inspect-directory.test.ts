@@ -316,3 +316,27 @@ test('an empty directory is new, and a missing one causes a disk error', async (
   assert.deepEqual([verdict.kind, metafile, segments], ['new', null, []])
   await assert.rejects(inspectDirectory({ disk: machine.mount(), directory: '/nowhere', isHeld: false }), /ENOENT/)
 })
+
+test('an old snapshot that its running node frees during the inspection is not called damaged', async (t) => {
+  const files = await wellKept()
+  const old = `${directory}/${snapshotName({ index: 20, term: 1 })}`
+  files.set(old, files.get(old)?.subarray(0, -10) ?? assert.fail())
+  const disk = MemoryDisk.holding(files).mount()
+  const areDamaged = async () =>
+    (await inspectDirectory({ disk, directory, isHeld: true })).snapshots.map(({ damage }) => damage !== null)
+  assert.deepEqual(await areDamaged(), [true, false])
+
+  // The name goes while the file is being read.
+  const openFile = disk.open.bind(disk)
+  t.mock.method(disk, 'open', async (...given: Parameters<Disk['open']>) => {
+    const file = await openFile(...given)
+    if (given[0] !== old) return file
+    const read = file.read.bind(file)
+    t.mock.method(file, 'read', async (into: Uint8Array, position: number) => {
+      await disk.remove(old).catch(() => {})
+      return await read(into, position)
+    })
+    return file
+  })
+  assert.deepEqual(await areDamaged(), [false])
+})
