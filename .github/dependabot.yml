@@ -8,6 +8,7 @@ updates:
     groups:
       compatible:
         update-types: [minor, patch]
+        exclude-patterns: [bullmq]
     ignore:
       - dependency-name: bullmq-oldest
       - dependency-name: '@types/node'

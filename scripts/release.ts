@@ -112,7 +112,7 @@ function read(path: string): string {
 
 function nextSteps(version: string): string {
   return `
-Nothing is committed, tagged or published. Read "git diff", and commit:
+This command commits, tags and publishes nothing. Read "git diff", and commit:
 
   git commit --all --message 'release: version ${version}'
 

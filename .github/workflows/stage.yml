@@ -13,8 +13,9 @@ jobs:
     timeout-minutes: 120
     container:
       image: node:${{ inputs.node }}-bookworm
-      # The tests create network namespaces, loop devices and machines with systemd.
-      options: --privileged --init --volume /dev:/dev
+      # The tests create network namespaces, loop devices and machines with systemd. Those machines need an overlay in
+      # /tmp, which cannot lie on the container's own overlay.
+      options: --privileged --init --volume /dev:/dev --volume /tmp
     steps:
       - uses: actions/checkout@v5
         with:

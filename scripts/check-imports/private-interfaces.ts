@@ -8,7 +8,8 @@ const filesWithFlags = ['src/server/sidecar/engine-flags.ts', 'src/cli/offline/h
 /** The paths inside of packages that their own manuals tell users to import. */
 const documentedPaths = ['msgpackr/pack', 'preact/hooks', 'typebox/compile', 'uplot/dist/uPlot.min.css']
 
-const advice = 'If users would notice the gain, allow it in this check, and add a row to the table in src/README.md'
+const advice =
+  'If users would notice the gain, allow it in scripts/check-imports/private-interfaces.ts, and add a row to the table in src/README.md'
 const requireCall = /\brequire\s*\(\s*['"`][^'"`\n]+/g
 
 export function checkPrivateInterfaces(

@@ -131,6 +131,7 @@ test('the manual and the changelog allow an upgrade from the oldest release that
 test('the changelog allows a rollback of exactly those releases that keep the cluster version', () => {
   const releases = releasesInChangelog()
   for (const [at, { name, clusterVersion, text }] of releases.slice(0, -1).entries()) {
+    assert.ok(clusterVersion > 0, `${name} must say "This release keeps cluster version N.", or "has" for a new one`)
     const before = releases[at + 1] ?? assert.fail()
     const allowed = `You can roll back to ${before.name.replace(/\.0$/, '')}.`
     const sentence = clusterVersion === before.clusterVersion ? allowed : 'You cannot roll back'

@@ -15,7 +15,9 @@ const [program, start, propose, read, lookUp] = examplesOf('README.md').slice(1)
 export const firstExample = { program: program.code, start: start.code }
 
 /** Types the commands of the second terminal while `dev` kills leaders in the first, and compares their output. */
-export async function followFirstExample(type: (command: string) => Promise<string>): Promise<void> {
+export async function followFirstExample(run: (command: string) => Promise<string>): Promise<void> {
+  // curl reports each attempt that it repeats.
+  const type = async (command: string) => (await run(command)).replace(/^curl: \(\d+\) .*\n/gm, '')
   // A kill during the proposal makes curl repeat it.
   assertAsShown((await type(propose.code)).replace(',"duplicate":true', ''), String(propose.output))
   assertAsShown(await type(read.code), String(read.output))
