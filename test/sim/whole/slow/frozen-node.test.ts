@@ -7,12 +7,9 @@ import type { HeldLock } from '../../../../src/js/client/client.ts'
 import { inMacrotask } from '../../world/drain.ts'
 import type { Script } from '../history.ts'
 import type { Program } from '../program.ts'
+import { useWholeStack } from './stack.ts'
 
-// The runtime must load first, because the client and the API keep the timers in variables.
-await import('../runtime/runtime.ts')
-const { createClient } = await import('../../../../src/js/client/client.ts')
-const { calmPlan } = await import('../calm-plan.ts')
-const { playWholeStack } = await import('../history.ts')
+const stack = useWholeStack()
 
 /** One run of the work under the lock. */
 interface Turn extends HeldLock {
@@ -37,7 +34,7 @@ function freeze(role: 'leader' | 'follower', pings: boolean, turns: Turn[]): Scr
         turn.isWorking = false
       }
       world.soon(program.owner, () => {
-        const raft = createClient({ url, pings, onError: program.report })
+        const raft = stack.createClient({ url, pings, onError: program.report })
         program.run('uses the lock', () => raft.lock('report', work).finally(() => raft.close()))
       })
     }
@@ -70,7 +67,7 @@ for (const role of ['follower', 'leader'] as const) {
   for (const pings of [false, true]) {
     test(`a holder stops before its lock passes on, when its ${role} freezes (pings: ${pings})`, async () => {
       const turns: Turn[] = []
-      const { world } = await inMacrotask(() => playWholeStack(calmPlan, freeze(role, pings, turns)))
+      const { world } = await inMacrotask(() => stack.playWholeStack(stack.calmPlan, freeze(role, pings, turns)))
       assert.equal(world.violation, null)
       assert.deepEqual(
         turns.map(({ name }) => name),

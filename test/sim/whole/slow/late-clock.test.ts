@@ -7,14 +7,12 @@ import { epochMs } from '../../world/clock.ts'
 import { inMacrotask } from '../../world/drain.ts'
 import type { Script } from '../history.ts'
 import type { Plan } from '../plan.ts'
+import { useWholeStack } from './stack.ts'
 
-// The runtime must load first, because the client and the API keep the timers in variables.
-await import('../runtime/runtime.ts')
-const { drawPlan } = await import('../plan.ts')
-const { playWholeStack } = await import('../history.ts')
+const stack = useWholeStack()
 
 test('the status reports the late clock of a sole voter, and the timers of a machine run once it is corrected', async () => {
-  const drawn = drawPlan(178956807)
+  const drawn = stack.drawPlan(178956807)
   const plan: Plan = { ...drawn, profile: { ...drawn.profile, faults: new Set() }, faults: new Set() }
   const script: Script = ({ world, site }) => {
     const runFor = (durationMs: number) => world.run(world.nowMs + durationMs / world.pace, () => false)
@@ -23,7 +21,7 @@ test('the status reports the late clock of a sole voter, and the timers of a mac
     for (const { clock } of site.members) clock.wallOffsetMs = -epochMs
     runFor(20_000)
   }
-  const { world } = await inMacrotask(() => playWholeStack(plan, script))
+  const { world } = await inMacrotask(() => stack.playWholeStack(plan, script))
   assert.equal(world.violation, null)
   assert.ok(world.excuses.has('time ahead'))
 })

@@ -8,13 +8,9 @@ import type { Member } from '../../member.ts'
 import type { Site } from '../../site.ts'
 import { inMacrotask } from '../../world/drain.ts'
 import type { Script } from '../history.ts'
+import { useWholeStack } from './stack.ts'
 
-// The runtime must load first, because the client and the API keep the timers in variables.
-await import('../runtime/runtime.ts')
-const { createClient } = await import('../../../../src/js/client/client.ts')
-const { calmPlan } = await import('../calm-plan.ts')
-const { stepsStopWithinMs } = await import('../workloads/saga-workflow.ts')
-const { playWholeStack } = await import('../history.ts')
+const stack = useWholeStack()
 
 const faults: Readonly<Record<string, (site: Site, member: Member) => void>> = {
   freezes: ({ world }, { owner }) => owner && world.pause(owner),
@@ -43,7 +39,8 @@ for (const [what, strike] of Object.entries(faults)) {
         }
       }
       world.soon(worker.owner, () =>
-        createClient({ url, onError() {} })
+        stack
+          .createClient({ url, onError() {} })
           .queue('orders')
           .work(handler, { stopOnSignals: false }),
       )
@@ -58,10 +55,10 @@ for (const [what, strike] of Object.entries(faults)) {
       site.heal()
       world.run(world.nowMs + 20_000, () => false)
     }
-    const { world } = await inMacrotask(() => playWholeStack(calmPlan, script))
+    const { world } = await inMacrotask(() => stack.playWholeStack(stack.calmPlan, script))
     assert.equal(world.violation, null)
     assert.ok(Number(stepsMs.at(-1)) > cancelledMs, 'the fault has not kept the news from the worker')
     const lateMs = Number(stepsMs.at(-1)) - cancelledMs
-    assert.ok(lateMs <= stepsStopWithinMs, `the last step began after ${lateMs} ms`)
+    assert.ok(lateMs <= stack.stepsStopWithinMs, `the last step began after ${lateMs} ms`)
   })
 }

@@ -6,11 +6,9 @@ import { test } from 'node:test'
 import { inMacrotask } from '../../world/drain.ts'
 import type { Script } from '../history.ts'
 import type { Program } from '../program.ts'
+import { useWholeStack } from './stack.ts'
 
-// The runtime must load first, because the client and the API keep the timers in variables.
-await import('../runtime/runtime.ts')
-const { calmPlan } = await import('../calm-plan.ts')
-const { playWholeStack } = await import('../history.ts')
+const stack = useWholeStack()
 
 /** Plays a calm history in which `act` gets the program beside a follower. Resolves with the violation, or null. */
 async function play(act: (program: Program, scene: Parameters<Script>[0]) => void) {
@@ -19,7 +17,7 @@ async function play(act: (program: Program, scene: Parameters<Script>[0]) => voi
     site.await('the script continues', 60_000, () => (site.leader && programs.all.length === 4 ? null : 'no start'))
     act(programs.all.find(({ member }) => member && member !== site.leader) as Program, scene)
   }
-  return (await inMacrotask(() => playWholeStack(calmPlan, script))).world.violation
+  return (await inMacrotask(() => stack.playWholeStack(stack.calmPlan, script))).world.violation
 }
 
 function pause({ owner }: Program, { world }: Parameters<Script>[0], durationMs: number): void {
