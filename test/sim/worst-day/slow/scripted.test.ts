@@ -177,6 +177,8 @@ test('an earlier erasure leaves the first snapshot of a plain restore to the lis
     day.world.run(day.world.nowMs + 5000, () => false)
     traffic.catchUp()
     assert.ok(!day.story.some((what) => what.includes('needs another database')))
+    day.world.run(day.world.nowMs + 5000, () => false)
+    assert.equal(day.node.status().snapshot?.index, day.era.beginning, 'the old erasure has caused a new snapshot')
   }))
 
 test('a time finds its log, although the restored cluster has begun at an index that is ahead of the clock', () =>
