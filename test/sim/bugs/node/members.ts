@@ -18,8 +18,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
       'const what = this.#otherDirectory(known, shown) ?? this.#lessThanBefore',
       'const what = this.#lessThanBefore',
     ),
-    directed:
-      'test/alone/node/parts/members/known-peers.test.ts: is not replaced by a node with another data directory that connects during the save',
+    directed: 'test/alone/node/parts/members/known-peers.test.ts: another incarnation',
   },
   {
     ...bug(
