@@ -4,7 +4,6 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { compiledPath, compilePrograms, type Patch } from '../../../scripts/build/compile.ts'
-import { lessInlining } from '../../../scripts/test/optimiser.ts'
 import type { AnyFaultKind } from '../seed.ts'
 import type { Order, Report } from '../worker.ts'
 
@@ -23,6 +22,12 @@ export interface PoolOptions {
  * wait for the next seeds.
  */
 const seedsPerOrder = 4
+
+/**
+ * The same code meets objects of ever new layouts, so V8 optimises it again and again. This makes that cheaper. Give
+ * these flags only on a command line, because V8 may crash if the first one changes while its optimiser runs.
+ */
+const lessInlining = ['--max-inlined-bytecode-size=60', '--max-inlined-bytecode-size-cumulative=100']
 
 /** Every core has a worker already, so helper threads would only add cost. */
 const engineFlags = [...lessInlining, '--single-threaded-gc', '--min-semi-space-size=16', '--no-flush-bytecode']
