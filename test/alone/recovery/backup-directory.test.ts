@@ -2,8 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Entry } from '../../../src/server/raft/entry.ts'
 import { listBackups, unneededFiles } from '../../../src/server/recovery/backups/listing.ts'
 import { Cluster, Directory } from '../../tools/backup-directory.ts'
+import { entry } from '../../tools/entries.ts'
 import { losesEverything } from '../../tools/storage/memory-disk.ts'
 
 const range = (cluster: Cluster, first: number, last: number) =>
@@ -200,6 +202,21 @@ test('after an undo, the log alone keeps a restore from choosing the abandoned h
   await directory.backUp(new Cluster(cluster))
   assert.equal(await directory.save(cluster.through(62), null, true), 2)
   assert.match(await directory.refusal(cluster.at(62)), /has later entries/)
+})
+
+// The two clusters took turns, so both restores should succeed. See "Restores" in docs/reference/limits.md.
+test("known failure: after a backup that ends at a restored cluster's no-op, a restore needs an index", async () => {
+  const { cluster, directory } = await filled()
+  const restored = new Cluster(cluster)
+  const [noop, ...later] = restored.entries
+  // A no-op repeats the times of the entry before it, which is the restored point.
+  const { timestampMs, clusterTimeMs } = cluster.entries[39] as Entry
+  restored.entries = [entry({ ...noop, timestampMs, clusterTimeMs })]
+  await directory.backUp(restored)
+  assert.match(await directory.refusal(restored.at(1)), /has later entries/)
+  restored.entries.push(...later)
+  await directory.save(restored)
+  assert.match(await directory.refusal(restored.at(3)), /took writes at the same time/)
 })
 
 test('a dump from before a restore is refused with the points that fit it', async () => {

@@ -256,6 +256,11 @@ test('an empty cluster keeps the files of the lost one, and the advice of `resto
 })
 
 test('the restored cluster continues the backups of its source', async () => {
+  // The first entry, a no-op, repeats the time of the restored point. Only the next one is later than the empty cluster.
+  await until('the leader to apply a second entry', async () => {
+    const status = await cluster.status('n1')
+    return status !== null && status.storeIndex > status.firstIndex
+  })
   assert.doesNotMatch(await succeed(node, 'snapshot', backups, '--keep', '48', '--with-log'), /Warning/)
   await succeed(node, 'restore', backups, '--replace', '--dry-run')
   assert.deepEqual(await backupWarnings(), [])
