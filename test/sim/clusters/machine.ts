@@ -141,11 +141,12 @@ export class Machine {
     return this.#life?.owner ?? null
   }
 
-  /** The addresses that the running node was given. None when all are its own, because it never dials those. */
+  /** The addresses that the running node was given. Its own count only if another member could dial them. */
   get knownAddresses(): readonly string[] {
-    const members = [...(this.#life?.members.members ?? []), ...(this.node?.status().configuration.members ?? [])]
-    const isAlone = members.every(({ id }) => nodeName(id) === this.nodeId)
-    return isAlone ? [] : members.map(({ peerAddress }) => peerAddress)
+    const stored = this.node?.status().configuration.members ?? []
+    const isOwn = ({ id }: { readonly id: string }) => nodeName(id) === this.nodeId
+    const members = [...(this.#life?.members.members ?? []), ...stored]
+    return members.filter((member) => !isOwn(member) || !stored.every(isOwn)).map(({ peerAddress }) => peerAddress)
   }
 
   /** The addresses in MEMBERS of the running process, or of the next one. */

@@ -35,7 +35,6 @@ function loadDumps(site: Site, hosts: readonly Host[]): void {
   const { world, profile, invariants } = site
   const random = world.random('dumps in a quiet cluster')
   const requests = new Requests(site, random)
-  const wanted = invariants.lastTaken(invariants.commitIndex)
   const loaded = random.shuffled(hosts).slice(0, 1 + random.below(hosts.length))
   for (const host of loaded) {
     const { listener } = host
@@ -49,6 +48,8 @@ function loadDumps(site: Site, hosts: readonly Host[]): void {
       host.listener.checkConfirmed()
       followAdvice(host, hosts)
     }
+    // The operator may finish an interrupted skip of the last command during this wait.
+    const wanted = invariants.lastTaken(invariants.commitIndex)
     const stale = loaded.find(({ listener }) => listener.position < wanted && !listener.inbox.hasUnknownGap(wanted))
     const blocked = stale?.node?.status().listener?.blocked
     return stale ? `the listener of ${stale.id} is at ${stale.listener.position}, not at ${wanted}: ${blocked}` : null

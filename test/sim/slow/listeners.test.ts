@@ -4,8 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ProposalError } from '../../../src/server/base/errors.ts'
+import { encodeStoreCommand } from '../../../src/server/store/command.ts'
 import { command, propose, restart } from '../instances/kit.ts'
 import type { Host } from '../listeners/operator.ts'
+import { checkQuietListeners } from '../listeners/quiet.ts'
 import type { Member } from '../member.ts'
 import { problemsOf as allProblemsOf } from '../problems.ts'
 import type { Profile } from '../profile.ts'
@@ -212,6 +214,23 @@ function barrier(scene: Scene, { node }: Host) {
 function lastCommand({ invariants }: Scene): number {
   return invariants.lastTaken(invariants.commitIndex)
 }
+
+// Seed 464703605, a false alarm of the checker: it still waited for a command that the operator had skipped meanwhile.
+test('a dump is refilled without the held command whose interrupted skip the operator repeats', () =>
+  play(
+    (scene, leader) => {
+      const { world } = scene
+      const before = lastCommand(scene)
+      const { index } = propose(scene, leader)
+      untilDelivered(scene, index)
+      scene.result(leader.node?.propose({ kind: 'store', payload: encodeStoreCommand({ op: 'hold', index }) }, 5000))
+      world.after(world.nature, 6000, () => void leader.node?.skip(index, 'plain', 5000))
+      checkQuietListeners(scene, scene.members)
+      assert.deepEqual([world.violation, lastCommand(scene)], [null, before])
+      assert.ok(scene.members.some(({ listener }) => listener?.position === before))
+    },
+    { listener: 'stamped', probing: 'probes' },
+  ))
 
 test('a proposal that is not delivered in time is committed, and its repeat waits for the first index', () =>
   play((scene, leader, follower) => {

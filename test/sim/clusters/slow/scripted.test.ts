@@ -147,6 +147,11 @@ test('two lone machines that swap their addresses are rivals only when MEMBERS n
     new Rivalry(site.world, site.wires, site.truth, both).start()
     site.world.run(site.world.nowMs + 2 * rivalryBoundMs, () => false)
     assert.deepEqual([site.world.violation, both.map(leads)], [null, [true, true]])
+    // Seed 464703297: the same, but MEMBERS also names a third machine.
+    for (const machine of both) machine.means = [machine, ...site.create([3])]
+    site.restart(both)
+    site.world.run(site.world.nowMs + 3 * rivalryBoundMs, () => false)
+    assert.deepEqual([site.world.violation, both.map(leads)], [null, [true, true]])
     for (const machine of both) machine.means = both
     site.restart(both)
     site.world.run(site.world.nowMs + 2 * rivalryBoundMs, () => false)
