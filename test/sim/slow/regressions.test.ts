@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ProposalError } from '../../../src/server/base/errors.ts'
 import type { TransportEvents } from '../../../src/server/node/ports.ts'
 import type { Save } from '../../../src/server/raft/work.ts'
 import { noApplication, withCommand } from '../../../src/server/store/application.ts'
@@ -13,6 +14,7 @@ import { newest, set } from '../../tools/store/driven-store.ts'
 import { textOf } from '../../tools/store/store-kit.ts'
 import { Invariants } from '../invariants/invariants.ts'
 import { differenceOf, ReferenceStore } from '../invariants/reference-store.ts'
+import type { Member } from '../member.ts'
 import { ModelApplication } from '../model/application.ts'
 import { calmProfile, Scene } from '../scene.ts'
 import { Network } from '../world/network.ts'
@@ -123,6 +125,31 @@ test('a log may stay long after a large snapshot, until it has grown by the size
     scene.result(leader.node?.takeSnapshot())
     assert.equal(logLengthAfter(10, 10), 10)
     assert.ok(logLengthAfter(10, 10_000) < 10)
+  })
+})
+
+// Seed 464705516 fails "every lock is granted". A link carried five entries a second to a voter, and the cluster wrote
+// as many. That voter's client could open no session for 90 s. See "Availability" in docs/reference/limits.md.
+test('known failure: a voter whose link carries no more than the cluster writes opens no session until the writes end', () => {
+  const calm = calmProfile(3)
+  return Scene.play({ ...calm, raft: { ...calm.raft, maxInFlightMessages: 1, maxMessageBytes: 1 } }, (scene) => {
+    const leader = scene.untilManaged()
+    const [slow, other] = scene.members.filter((member) => member !== leader) as [Member, Member]
+    scene.network.clog(leader.id, slow.id, 200)
+    for (let count = 0; count < 60; count++) assert.ok(scene.result(scene.write(leader)))
+    let isWriting = true
+    const write = () => {
+      void scene.write(leader)
+      if (isWriting) scene.world.after(scene.world.nature, 200, write)
+    }
+    write()
+    scene.run(60_000)
+    const open = ({ node }: Member, id: string) => scene.result(node?.sessions.open(id, null, 5000)).ok
+    assert.throws(() => open(slow, 'first'), ProposalError)
+    assert.ok(open(other, 'second'))
+    isWriting = false
+    scene.until('the voter has caught up', () => slow.isAt(scene.invariants.commitIndex))
+    assert.ok(open(slow, 'third'))
   })
 })
 
