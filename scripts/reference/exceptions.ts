@@ -17,6 +17,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'A node refuses to start from a damaged log. After an orderly stop, that includes every loss at the end of the log. But after a crash, it may mistake damaged writes of its last second for unfinished ones, and cut them off. It does not notice if those writes are gone without a trace. For a sole voter, this risk ends about a tenth of a second after its last write.',
     'A node saves each vote twice, the second time when its disk is idle. Damage between those two writes can lose the vote.',
     'A node holds only its newest 64 log segments open. If another program deletes an older one, the node notices that, but cannot put it back.',
+    'A node puts a deleted file back by copying it. If another program deletes five such copies in a row, the node reports `file-lost`, and completes no write until it tries again within a minute.',
     'A copy of the data directory of a running node can be cut short, because the node shrinks an old snapshot before it lets go of the file. Take a [backup](../operate/backups.md) instead.',
     'A node exits when its disk fails, and may need free space to start.',
     'The log can outgrow its limit while a snapshot is impossible or postponed, or while a listener lacks a command.',

@@ -194,6 +194,25 @@ test('a copy that is deleted too is made again', async () => {
   await assertSurvivesPowerCut(disk, 12)
 })
 
+// Seed 908200495 fails "no alarm about a file is false". See "Disks" in docs/reference/limits.md.
+test('known failure: after five deleted copies in a row, saves wait for the next check of all files', async () => {
+  const { disk, paths, save, pass, guard } = await filled()
+  disk.take(paths.openSegment)
+  let deleted = 0
+  disk.before = ({ kind }) => {
+    if (kind === 'rename' && deleted++ < 5) disk.take(`${paths.openSegment}.copy.tmp`)
+  }
+  await pass(2000)
+  await runTurnsUntil(() => guard.lost !== null)
+  const saved = save(entries(13, 13, 1))
+  await pass(2000)
+  assert.deepEqual([deleted, guard.lost?.cause, await isPending(saved)], [5, 'not-copied', true])
+  await pass(30_000)
+  await saved
+  assert.equal(guard.lost, null)
+  await assertSurvivesPowerCut(disk, 13)
+})
+
 test('a snapshot whose incomplete file is deleted still gets its name, whether it is taken or received', async () => {
   const { disk, storage, failures } = await filled()
   const deleteIncomplete = () => {
