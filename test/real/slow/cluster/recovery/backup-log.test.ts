@@ -256,7 +256,8 @@ test('an empty cluster keeps the files of the lost one, and the advice of `resto
 })
 
 test('the restored cluster continues the backups of its source', async () => {
-  // The first entry, a no-op, repeats the time of the restored point. Only the next one is later than the empty cluster.
+  // The first entry, a no-op, repeats the time of the restored point.
+  // Only the next entry is later than the empty cluster.
   await until('the leader to apply a second entry', async () => {
     const status = await cluster.status('n1')
     return status !== null && status.storeIndex > status.firstIndex
