@@ -194,7 +194,7 @@ test('a copy that is deleted too is made again', async () => {
   await assertSurvivesPowerCut(disk, 12)
 })
 
-// Seed 908200495 fails "no alarm about a file is false". See "Disks" in docs/reference/limits.md.
+// Seeds 908200495 and 789938117 fail "no alarm about a file is false". See "Disks" in docs/reference/limits.md.
 test('known failure: after five deleted copies in a row, saves wait for the next check of all files', async () => {
   const { disk, paths, save, pass, guard } = await filled()
   disk.take(paths.openSegment)

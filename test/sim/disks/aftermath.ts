@@ -73,6 +73,7 @@ const progress = [
   'a connected majority makes progress',
   'logs are compacted',
   'applications get their state back',
+  'a dump is refilled without a proposal',
   'changes of the members are completed',
   'the version rises when every application knows it',
   'sessions of dead processes end',

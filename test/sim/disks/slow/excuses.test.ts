@@ -2,6 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { propose } from '../../instances/kit.ts'
+import { checkQuietListeners } from '../../listeners/quiet.ts'
 import { batches, damage } from '../../world/rot.ts'
 import type { World } from '../../world/world.ts'
 import { play } from '../kit.ts'
@@ -109,3 +111,22 @@ test('stores may differ after the index of a fork, but not before it', () =>
     })
     assert.deepEqual(violations, [undefined, 'equal stores have equal digests'])
   }))
+
+// Seed 789939186: the history forked after the last fault, so the checks of a quiet cluster still ran.
+test('a dump need not be refilled on the side of a fork that has no majority', () =>
+  play(
+    3,
+    (steps, [witness, copied, lagging]) => {
+      const { scene } = steps
+      for (let count = 0; count < 40; count++) propose(scene, witness)
+      copied.forget(steps.copyAndWrite(copied, lagging))
+      steps.start(copied, lagging)
+      steps.write('later')
+      steps.start(witness)
+      scene.run(5000)
+      const position = witness.listener?.position ?? assert.fail()
+      checkQuietListeners(scene, [witness])
+      assert.deepEqual([scene.world.violation, (witness.listener?.position ?? position) < position], [null, true])
+    },
+    { listener: 'stamped', probing: 'probes' },
+  ))
