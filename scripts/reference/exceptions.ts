@@ -75,6 +75,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'A barrier does not protect against an instance that loses its state afterwards, or that does not report its position.',
     'Skipping a command is safe only if `GET /position` waits for a batch in progress.',
     'A skip does not ask a node that has left or was removed, so its instance may have applied the command.',
+    'A skip asks only what the instances and their snapshots hold now. If the instances that applied a command have lost it in a restart, the skip needs no `--force`, although the proposer may have got a result.',
   ],
   'Jobs and workflows': [
     'On a nearly full store, the job that `onFailure` adds may lack the data of the failed one.',
