@@ -254,6 +254,22 @@ test('a history in which nothing happens passes no checker of a promise', () => 
   )
 })
 
+test('a history is damaged at a lock or a key that has changed, even if another one has not', () => {
+  const lonely = event('held', 0, { lock: 'lonely', pid: 3, token: 5 })
+  const ofLocks = [lonely, held(1, 10, 1), held(2, 20, 5)]
+  const ofKeys = [
+    write('1', [0, 1], 'a', 10),
+    read([2, 3], { b: [null, 0] }),
+    read([4, 5], { a: ['1', 10] }),
+    write('2', [6, 7], 'a', 20),
+    read([8, 9], { a: ['2', 20] }),
+    read([10, 11], { b: [null, 0] }),
+  ]
+  const passed = judge(historyOf([...ofLocks, ...ofKeys])).filter(hasPassed)
+  const names = passed.map(({ checker }) => checker.name)
+  assert.deepEqual([names.includes('tokens'), names.includes('keys')], [true, true])
+})
+
 test('every checker has a planted bug that fits the source, and faults that exist', () => {
   assert.deepEqual(
     [...new Set(hunts.map(({ checker }) => checker))],

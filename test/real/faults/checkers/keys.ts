@@ -36,10 +36,14 @@ export const keys: Checker = {
     what: 'the last read of a key returns what its first read saw',
     apply(history) {
       const reads = operationsOf(history, 'read').filter(isOk)
-      const last = reads.findLast(({ input }) => input.keys.length === 1)
-      const first = reads.find(({ input }) => String(input.keys) === String(last?.input.keys))
-      if (first === undefined || first.output.seen[0]?.version === last?.output.seen[0]?.version) return null
-      return replacing(history, last, (read) => [{ ...read, output: first.output }])
+      const ofOneKey = reads.filter(({ input }) => input.keys.length === 1)
+      // A key may have had only one version in all its reads.
+      for (const [first, ...later] of groupBy(ofOneKey, ({ input }) => String(input.keys)).values()) {
+        const last = later.at(-1)
+        if (first !== undefined && last !== undefined && first.output.seen[0]?.version !== last.output.seen[0]?.version)
+          return replacing(history, last, (read) => [{ ...read, output: first.output }])
+      }
+      return null
     },
   },
 }

@@ -34,8 +34,9 @@ export const tokens: Checker = {
   damage: {
     what: 'a holder gets the token of the holder before it',
     apply(history) {
-      const holders = eventsOf(history, 'held')
-      const [before, last] = holders.filter(({ lock }) => lock === holders[0]?.lock).slice(-2)
+      // A lock may have had only one holder in the whole run.
+      const holders = [...groupBy(eventsOf(history, 'held'), ({ lock }) => lock).values()]
+      const [before, last] = holders.find((ofLock) => ofLock.length > 1)?.slice(-2) ?? []
       return replacing(history, last, (held) => [{ ...held, token: before?.token ?? 0 }])
     },
   },
