@@ -34,7 +34,7 @@ Exit codes:
   8   the lock was not free within --wait, so the program did not run
   9   the lock was lost, so the program was ended
   10  the job that --wait waited for has failed or was cancelled
-  65  the data directory or the backup is damaged, or belongs to another node or cluster
+  65  the data directory or the backup is damaged, needs a newer release, or belongs to another node or cluster
   69  the node cannot listen on an address, for example because the port is taken
   70  the node stopped because of a bug
   74  a file or the output cannot be read or written
