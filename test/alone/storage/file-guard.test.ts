@@ -194,19 +194,32 @@ test('a copy that is deleted too is made again', async () => {
   await assertSurvivesPowerCut(disk, 12)
 })
 
-// Seeds 908200495 and 789938117 fail "no alarm about a file is false". See "Disks" in docs/reference/limits.md.
-test('known failure: after five deleted copies in a row, saves wait for the next check of all files', async () => {
+test('a file is put back without an alarm, although 19 copies in a row are deleted', async () => {
+  const { disk, paths, save, pass, seen } = await filled()
+  disk.take(paths.openSegment)
+  let copies = 0
+  disk.before = ({ kind }) => {
+    if (kind === 'rename' && ++copies < 20) disk.take(`${paths.openSegment}.copy.tmp`)
+  }
+  await pass(2000)
+  await runTurnsUntil(() => copies === 20 || seen.lost.length > 0)
+  assert.deepEqual(seen.lost, [])
+  await save(entries(13, 13, 1))
+  await assertSurvivesPowerCut(disk, 13)
+})
+
+test('after 20 deleted copies in a row, the file is reported, and saves wait for the next check of all files', async () => {
   const { disk, paths, save, pass, guard } = await filled()
   disk.take(paths.openSegment)
   let deleted = 0
   disk.before = ({ kind }) => {
-    if (kind === 'rename' && deleted++ < 5) disk.take(`${paths.openSegment}.copy.tmp`)
+    if (kind === 'rename' && deleted++ < 20) disk.take(`${paths.openSegment}.copy.tmp`)
   }
   await pass(2000)
   await runTurnsUntil(() => guard.lost !== null)
   const saved = save(entries(13, 13, 1))
   await pass(2000)
-  assert.deepEqual([deleted, guard.lost?.cause, await isPending(saved)], [5, 'not-copied', true])
+  assert.deepEqual([deleted, guard.lost?.cause, await isPending(saved)], [20, 'not-copied', true])
   await pass(30_000)
   await saved
   assert.equal(guard.lost, null)

@@ -31,8 +31,11 @@ const checkAllMs = 30_000
 const warnMs = 24 * 60 * 60 * 1000
 /** Beyond this many segments, the older ones are not held open. Their loss is noticed, but cannot be repaired. */
 const maxHeldSegments = 64
-/** A script that deletes files may also delete the incomplete copy. */
-const maxCopyAttempts = 5
+/**
+ * A script that deletes files may also delete the incomplete copy, several times in a row. Giving up stops all writes
+ * until the next check of all files, so only a script that never ends should reach this limit.
+ */
+const maxCopyAttempts = 20
 
 /** These hold no acknowledged write. But a start refuses each of them if it is empty, as after logrotate. */
 const sideFiles = [cursorName, listenerName, knownPeersName]
