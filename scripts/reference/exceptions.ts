@@ -17,7 +17,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'A node refuses to start from a damaged log. After an orderly stop, that includes every loss at the end of the log. But after a crash, it may mistake damaged writes of its last second for unfinished ones, and cut them off. It does not notice if those writes are gone without a trace. For a sole voter, this risk ends about a tenth of a second after its last write.',
     'A node saves each vote twice, the second time when its disk is idle. Damage between those two writes can lose the vote.',
     'A node holds only its newest 64 log segments open. If another program deletes an older one, the node notices that, but cannot put it back.',
-    'A node puts a deleted file back by copying it. If another program deletes five such copies in a row, the node reports `file-lost`, and completes no write until it tries again within a minute.',
+    'A node puts a deleted file back by copying it. If another program deletes 20 such copies in a row, the node reports `file-lost`, and completes no write until it tries again within a minute.',
     'A copy of the data directory of a running node can be cut short, because the node shrinks an old snapshot before it lets go of the file. Take a [backup](../operate/backups.md) instead.',
     'A node exits when its disk fails, and may need free space to start.',
     'The log can outgrow its limit while a snapshot is impossible or postponed, or while a listener lacks a command.',
@@ -75,7 +75,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'A barrier does not protect against an instance that loses its state afterwards, or that does not report its position.',
     'Skipping a command is safe only if `GET /position` waits for a batch in progress.',
     'A skip does not ask a node that has left or was removed, so its instance may have applied the command.',
-    'A skip asks only what the instances and their snapshots hold now. If the instances that applied a command have lost it in a restart, the skip needs no `--force`, although the proposer may have got a result.',
+    'A node saves once a second how far its instance has ever applied the commands, and a skip up to there needs `--force`. If a node crashes before that save, and its instance loses its state, a skip does not know that the instance applied those last commands.',
   ],
   'Jobs and workflows': [
     'On a nearly full store, the job that `onFailure` adds may lack the data of the failed one.',

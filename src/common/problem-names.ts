@@ -192,8 +192,7 @@ export const problemNames = [
    * release that has it, and do not skip the command.
    *
    * As a last resort, `raft-sidecar skip INDEX` drops the command on every node. **A skip cannot be undone.** If you
-   * had to add `--force`, repair the instances that the answer names. Before you skip, make sure that no instance
-   * accepted the command before a restart. The skip does not check that, and would drop an acknowledged command.
+   * had to add `--force`, repair the instances that the answer names.
    */
   'command-rejected',
   /**

@@ -13,7 +13,7 @@ import { CursorSaver, type CursorStore } from './shared/cursor.ts'
 export { connectListener } from './listener/connect.ts'
 
 export interface ApplicationOptions
-  extends Omit<DeliveryOptions, 'hooks' | 'gate' | 'cursor' | 'resultStore' | 'onRefilled'> {
+  extends Omit<DeliveryOptions, 'hooks' | 'gate' | 'cursor' | 'highest' | 'resultStore' | 'onRefilled'> {
   /** APP_URL: http or https, with or without a path. */
   readonly url: string
   /** Path of the health check, with or without a query. Null when there is no health check. */
@@ -26,6 +26,7 @@ export interface ApplicationOptions
   /** APP_HEADERS */
   readonly headers?: AppHeaders
   readonly cursor: CursorStore
+  readonly highest: CursorStore
   readonly acquired: AcquiredStore
   /** The newest term that this node knows. */
   readonly startTerm: number
@@ -55,6 +56,7 @@ export function connectApplication(options: ApplicationOptions): Application {
     hooks,
     gate,
     cursor: new CursorSaver(options.cursor, clock, logger),
+    highest: new CursorSaver(options.highest, clock, logger),
     resultStore: options.results,
     onRefilled: () => leadership.repeat(),
   })

@@ -100,7 +100,8 @@ export class ApplicationDelivery implements HookReceiver {
 
   async stateOfCommand(index: number): Promise<'applied' | 'rejected' | 'waiting'> {
     if (this.#loop === null || this.#closing !== null) throw new Error('this node is starting or closing')
-    const { state, at } = this.#loop.parts
+    const { state, at, highest } = this.#loop.parts
+    if (index <= highest.position) return 'applied'
     const confirmation = this.#confirmations.wait(true)
     // The application may answer now, even if the last request failed.
     state.resume()
@@ -156,7 +157,8 @@ export class ApplicationDelivery implements HookReceiver {
     const { source } = this.#loop.parts
     await this.#loop.stop()
     const saved = this.#results.save(source).catch((error) => this.#warn('Cannot save the results of commands', error))
-    await atMost(saveTimeoutMs, Promise.all([this.#options.cursor.close(), saved]), this.#options.clock)
+    const { cursor, highest, clock } = this.#options
+    await atMost(saveTimeoutMs, Promise.all([cursor.close(), highest.close(), saved]), clock)
   }
 
   async #learnFromSnapshot({ source, events }: DeliveryParts): Promise<void> {

@@ -220,6 +220,7 @@ export function recordLog(alarms: string[]): Logger {
 
 export interface Setup {
   readonly cursor?: CursorStore
+  readonly highest?: CursorStore
   readonly results?: ResultStore
   readonly suspicion?: SuspicionStore
   readonly positionHook?: Saved<boolean>
@@ -239,6 +240,7 @@ export function setUpWith<Hooks extends ApplicationHooks>(
   hooks: Hooks,
   {
     cursor = new MemoryCursor(),
+    highest = new MemoryCursor(),
     results = new MemoryResults(),
     suspicion = new Saved<Suspicion | null>(null),
     positionHook = new Saved(false),
@@ -257,6 +259,8 @@ export function setUpWith<Hooks extends ApplicationHooks>(
   const delivery: ApplicationDelivery = new ApplicationDelivery({
     hooks,
     cursor: new CursorSaver(cursor, clock, logger),
+    // With its own clock, the pause between two saves does not appear among the timers that tests compare.
+    highest: new CursorSaver(highest, new FakeClock(), logger),
     resultStore: results,
     suspicion,
     positionHook,

@@ -225,6 +225,23 @@ test('a held command that the application rejected is reported as rejected', asy
   )
 })
 
+test('a command stays applied after the application has lost it, also after a restart of the node', async () => {
+  const highest = new MemoryCursor()
+  const before = await setUpAt(2, { highest })
+  before.log.append(command(3))
+  before.delivery.commit(3)
+  await before.clock.settle()
+  await before.delivery.close()
+
+  const { log, clock, delivery } = await setUpAt(1, { highest })
+  log.append(...commands(2, 4))
+  log.held.add(2)
+  delivery.commit(4)
+  await clock.settle()
+  assert.equal(delivery.position, 1)
+  assert.deepEqual([await delivery.stateOfCommand(3), await delivery.stateOfCommand(4)], ['applied', 'waiting'])
+})
+
 test('a command that keeps failing is reported as waiting before its next retry', async () => {
   const { hooks, log, clock, delivery } = await setUpAt(1)
   log.append(command(2))

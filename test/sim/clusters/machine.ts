@@ -450,6 +450,7 @@ export class Machine {
       hooks: database.hooksFor(owner),
       resultStore,
       cursor: new CursorSaver(cursor, clock, logger),
+      highest: new CursorSaver(cursor.highest, clock, logger),
       suspicion: cursor.suspicion,
       positionHook: cursor.positionHook,
       trust: cursor.trust,

@@ -148,6 +148,7 @@ export class Sidecars implements Stack {
       suspicion: cursor.suspicion,
       positionHook: cursor.positionHook,
       trust: cursor.trust,
+      highest: cursor.highest,
       startTerm: storage.recovered.hardState.currentTerm,
       results: await ResultsFile.open(files),
       replacedStates: replacedStatesIn(disk, directory),

@@ -142,6 +142,12 @@ export class Application {
     this.restart()
   }
 
+  /** Restarts with the release from before `fix`. */
+  undoFix(): void {
+    this.#isFaulty = true
+    this.restart()
+  }
+
   get release(): number {
     return this.#release
   }

@@ -20,6 +20,11 @@ export interface LoopOptions {
   readonly replacedStates: ReplacedStates
   /** The node's own saved record of the position, for an application that does not report one. */
   readonly cursor: CursorSaver
+  /**
+   * The highest position that the application has ever had. A proposer may have got the result of any command up to
+   * there, so only a forced skip drops such a command.
+   */
+  readonly highest: CursorSaver
   readonly suspicion: SuspicionStore
   /**
    * Remembers across restarts whether the application has GET /position. Otherwise a node that starts during a

@@ -4,10 +4,12 @@
 import type { DeliveryEvents } from '../../node/ports.ts'
 import type { Entry } from '../../raft/entry.ts'
 import type { CursorSaver } from '../shared/cursor.ts'
+import type { LoopOptions } from './options.ts'
 
 /** Tracks how far this node's application has applied the log. */
 export class ApplicationPosition {
   readonly #cursor: CursorSaver
+  readonly #highest: CursorSaver
   readonly #events: DeliveryEvents
   #appliedIndex = 0
   #position = 0
@@ -15,9 +17,14 @@ export class ApplicationPosition {
   #usesCursor = false
   #hasReported: boolean
 
-  constructor(cursor: CursorSaver, events: DeliveryEvents, hasReported: boolean) {
+  constructor(
+    { cursor, highest }: Pick<LoopOptions, 'cursor' | 'highest'>,
+    events: DeliveryEvents,
+    hasReported: boolean,
+  ) {
     this.#hasReported = hasReported
     this.#cursor = cursor
+    this.#highest = highest
     this.#events = events
   }
 
@@ -119,5 +126,6 @@ export class ApplicationPosition {
     this.#appliedIndex = appliedIndex
     this.#position = position
     if (this.#usesCursor) this.#cursor.note(position)
+    if (position > this.#highest.position) this.#highest.note(position)
   }
 }

@@ -1,5 +1,6 @@
-// Saves the position of an application that does not report its own. Invariant: the saved position is never ahead of
-// what the application acknowledged. So commands may be delivered again after a crash, but none is left out.
+// Saves a position of the application in the background, such as that of an application that does not report its own.
+// Invariant: the saved position is never ahead of what the application acknowledged. So commands may be delivered again
+// after a crash, but none is left out.
 
 import { messageOf } from '../../base/errors.ts'
 import { Sleeper } from '../../base/sleeper.ts'
@@ -87,7 +88,7 @@ export class CursorSaver {
       this.#saved = position
       return true
     } catch (error) {
-      const sentence = `Cannot save the position of the application: ${messageOf(error)}. After a restart it may get commands again`
+      const sentence = `Cannot save the position of the application: ${messageOf(error)}. After a restart, an application that does not report its position may get commands again`
       this.#logger.warn({ event: 'cursor-unsaved' }, sentence)
       return false
     }

@@ -213,7 +213,7 @@ const force = 'Or force the skip, and give the applications that have applied it
 const loosely = 'If the listeners need not stay equal, skip the command without --strict'
 const remedies = {
   application: {
-    applied: `Fix the applications that reject it. ${force}`,
+    applied: `That also counts if the application has lost its state since. Fix the applications that reject the command. ${force}`,
     unknown: `Bring these members back. Their applications need the hook GET /position. ${force}`,
   },
   listener: {

@@ -17,6 +17,7 @@ const names = [
   'detached',
   'positionHook',
   'trustedFrom',
+  'highestPosition',
 ] as const
 const format = { file: cursorName, title: 'the delivery cursor', names }
 const noSuspicion = { first: 0, last: 0, stopsAt: 0 }
@@ -64,6 +65,12 @@ export class Cursor {
   readonly trust = {
     load: (): number => this.#file.load().trustedFrom,
     save: (trustedFrom: number): Promise<void> => this.#file.save({ trustedFrom }),
+  }
+
+  /** The highest command that the application has ever had, even if the application has lost that command since. */
+  readonly highest = {
+    load: (): number => this.#file.load().highestPosition,
+    save: (highestPosition: number): Promise<void> => this.#file.save({ highestPosition }),
   }
 
   /** The range of commands that is suspected of making the application fail. See delivery/batches/suspects.ts. */
