@@ -45,8 +45,9 @@ export class Operator {
   /** Returns the command that gives a shell Node.js and npm, without a registry. */
   async addNpm(): Promise<string> {
     const { stdout } = await run('npm', ['root', '--global'])
+    // An earlier group may have added both, and `cp` cannot overwrite the links among npm's files.
+    for (const name of ['npm', 'npm-tools']) await rm(`${this.#root}/opt/${name}`, { recursive: true, force: true })
     await cp(join(stdout.trim(), 'npm'), `${this.#root}/opt/npm`, { recursive: true })
-    await rm(`${this.#root}/opt/npm-tools`, { recursive: true, force: true })
     await mkdir(`${this.#root}/opt/npm-tools`)
     for (const name of ['npm', 'npx'])
       await symlink(`/opt/npm/bin/${name}-cli.js`, `${this.#root}/opt/npm-tools/${name}`)
