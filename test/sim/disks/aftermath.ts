@@ -7,12 +7,15 @@ import { digestOfText, ReferenceStore } from '../invariants/reference-store.ts'
 import type { World } from '../world/world.ts'
 import type { DiskPromises } from './promises.ts'
 
+/** These fail if a deposed leader completes a read barrier. */
+const staleReads: ReadonlySet<string> = new Set(['reads are not stale', 'sessions are extended by a current store'])
+
 /** A loss can break these before any log shows the fork. */
 const firstSigns: ReadonlySet<string> = new Set([
   'election safety',
   'leader completeness',
   'log matching',
-  'reads are not stale',
+  ...staleReads,
   'a lease excludes other leaders',
 ])
 
@@ -61,7 +64,6 @@ const withoutReference = [
   'a command waits for its version',
   'quotes are results',
   'nothing leaves an instance that is set aside',
-  'sessions are extended by a current store',
   'the log is kept for listeners',
   'a skipped command stays skipped',
   'a skip reports true states',
@@ -98,7 +100,7 @@ export class Aftermath {
     this.#world = world
     this.#disks = disks
     world.applies = (invariant) => {
-      if (invariant === 'reads are not stale') disks.readWasStale()
+      if (staleReads.has(invariant)) disks.readWasStale()
       if (firstSigns.has(invariant)) disks.excuseFork()
       return !this.hasBegun || (!ended.has(invariant) && disks.limit !== 'earlier release')
     }

@@ -3,7 +3,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { PeerMessage } from '../../../../src/server/node/peer-messages.ts'
 import { shortestBootMs } from '../../../../src/server/sidecar/boot-pause.ts'
+import { Beliefs } from '../../coordination/beliefs.ts'
+import { Stage } from '../../coordination/stage.ts'
 import type { Member } from '../../member.ts'
 import { play, type Steps } from '../kit.ts'
 
@@ -81,4 +84,33 @@ test('a running leader that was deposed has stepped down after the shortest boot
     steps.start(witness)
     steps.assertSafe([former, witness])
     assert.equal(steps.scene.world.excuses.has('frozen leader'), false)
+  }))
+
+/** Returns the checker of sessions, which knows the entries that are already committed. */
+function watchSessions({ scene: { world, members, invariants, watchers } }: Steps): Beliefs {
+  const beliefs = new Beliefs(new Stage(world, members, invariants))
+  for (let index = 1; index <= invariants.commitIndex; index++) beliefs.committed()
+  watchers.push(beliefs)
+  return beliefs
+}
+
+// Seed 639124892: a leader extends a session after a read barrier, so a stale extension is a stale read.
+test('a deposed leader that extends a session with the answer of a copy is a sign of a fork', () =>
+  play(3, (steps, cast) => {
+    const beliefs = watchSessions(steps)
+    bootBesideRunningLeader(steps, cast, 0)
+    steps.scene.run(500)
+    assert.equal(steps.scene.aftermath.hasBegun, false)
+    beliefs.promised(cast[0], 7000)
+    assert.deepEqual([steps.scene.world.violation, steps.scene.aftermath.hasBegun], [null, true])
+  }))
+
+test('a deposed leader that extends a session is caught if no disk has gone back', () =>
+  play(3, (steps, cast) => {
+    const [former, follower] = cast
+    const beliefs = watchSessions(steps)
+    depose(steps, cast)
+    beliefs.received({ type: 'AppendEntriesResponse', from: follower.id, to: former.id } as PeerMessage)
+    beliefs.promised(former, 7000)
+    assert.throws(() => steps.scene.run(1), /sessions are extended by a current store/)
   }))
