@@ -219,6 +219,23 @@ test("known failure: after a backup that ends at a restored cluster's no-op, a r
   assert.match(await directory.refusal(restored.at(3)), /took writes at the same time/)
 })
 
+// Seed 656479449 fails "histories that took turns are not refused". Only a backup shows where a cluster's indexes
+// begin, so the log file counts for the cluster before it. See "Restores" in docs/reference/limits.md.
+test("known failure: a drill's log file without its backup makes two clusters that took turns look like rivals", async () => {
+  const { cluster, directory } = await filled()
+  await directory.backUp(new Cluster(cluster))
+  await directory.backUp(cluster.through(62))
+  const drill = new Cluster(cluster)
+  const backup = await directory.backUp(drill)
+  assert.equal(await directory.save(drill.through(5)), 2)
+  await directory.backUp(cluster.through(63))
+  const beforeDrill = { unixMs: cluster.entries[61]?.timestampMs ?? 0 }
+  assert.equal((await directory.restore(beforeDrill)).index, cluster.at(62))
+  await directory.disk.remove(`/backups/${backup}`)
+  await assert.rejects(directory.restore(beforeDrill), /took writes at the same time/)
+  assert.equal((await directory.restore({ index: cluster.at(62) })).index, cluster.at(62))
+})
+
 test('a dump from before a restore is refused with the points that fit it', async () => {
   const { cluster, directory } = await filled()
   await directory.backUp(new Cluster(cluster).through(10))
