@@ -88,6 +88,24 @@ describe('a command that applications reject', () => {
     n2.application.refusesAnything = true
   })
 
+  it('needs a forced skip after its result was answered, although that application and its node have restarted', async () => {
+    const [n1, n2] = cluster.nodes
+    n1.application.refusesAnything = false
+    const { index } = await n1.client.propose(everyone)
+    // An orderly stop saves the position. A kill within a second of the command could come before that save.
+    await cluster.restartSidecars([n1.id], 'SIGTERM')
+    n1.application.refusesAnything = true
+    n1.application.forget()
+    await becomesNotReady(n1.sidecar, rejects)
+    await cluster.restartSidecars([n1.id])
+    const { exitCode, error } = await command(n2.sidecar, 'skip', String(index), '--timeout', '30s')
+    assert.equal(exitCode, 1, error)
+    assert.match(error, /the application of n1 has applied it\. That also counts if the application has lost its state/)
+    await n2.client.skip(index, { force: true, timeoutMs: 30_000 })
+    await n1.client.propose('after the forced skip')
+    await assertWhole(cluster)
+  })
+
   it('is not skipped after a majority of applications has applied it, and every node continues', async () => {
     const [n1, n2, n3] = cluster.nodes
     const { index } = await n1.client.propose({ refusedBy: [n3.id] } satisfies Refused)
