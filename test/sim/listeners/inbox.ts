@@ -59,13 +59,17 @@ export class Inbox {
 
   /**
    * Whether an empty database was told by a probe that it lacks commands, all from before the cluster version of
-   * listeners. Its node cannot tell that from a cluster that has never had a command, so barriers pass.
+   * listeners. Its node cannot tell that from a cluster that has never had a command, so barriers pass. A listener
+   * that names no position may have refilled itself since, which its node cannot see either.
    */
   hasUnknownGap(through: number): boolean {
-    if (!this.#wasToldByProbe || this.#member.listener?.position !== 0) return false
+    const { id, listener } = this.#member
+    if (!this.#wasToldByProbe || listener === null) return false
     const { invariants, gaps } = this.#around
     const last = this.commandsBetween(0, through).at(-1)?.index ?? Infinity
-    const isExcused = this.#member.listener.hasGoneBack || gaps.mayMiss(this.#member.id, last)
+    const isRefilled = !listener.savesPosition && listener.position === last
+    if (listener.position !== 0 && !isRefilled) return false
+    const isExcused = listener.hasGoneBack || gaps.mayMiss(id, last)
     return last < invariants.model.indexOfVersion(since.listeners) && isExcused
   }
 

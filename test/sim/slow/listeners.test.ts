@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../../src/common/cluster-version.ts'
 import type { ProposalError } from '../../../src/server/base/errors.ts'
 import { encodeStoreCommand } from '../../../src/server/store/command.ts'
 import { command, propose, restart } from '../instances/kit.ts'
@@ -184,6 +185,29 @@ test('a nearly full disk frees the log, and the status warns of the gap for a da
     follower.clock.wallOffsetMs = 24 * 3_600_000
     assert.doesNotMatch(problemsOf(follower).join(), /listener-missed/)
   }))
+
+// Seed 656480276, a false alarm: the listener had the command, and only its node could not know that command's index.
+test('a barrier may pass at position 0 after a listener without a position has refilled commands from before 0.7', () => {
+  const calm = calmProfile(3)
+  const short = { raft: { ...calm.raft, maxLogEntries: 0 }, snapshots: { ...calm.snapshots, threshold: 1 } }
+  return Scene.play({ ...calm, ...short, listener: 'plain', probing: 'probes' }, (scene) => {
+    const hosts = scene.members as Host[]
+    for (const { listener, disk } of hosts) {
+      listener.isDown = true
+      disk.isNearlyFull = true
+    }
+    scene.until('a node leads', () => scene.members.some(({ node }) => node?.leader()?.self))
+    const { node, listener } = hosts.find(({ node }) => node?.leader()?.self) ?? assert.fail()
+    const { index } = scene.result(node?.proposeCommitted(command(), 5000))
+    scene.run(20_000)
+    assert.ok(index < scene.invariants.model.indexOfVersion(since.listeners))
+    listener.heal()
+    const barrier = scene.result(node?.deliveredBarrier(30_000, 'read-index'))
+    assert.deepEqual([barrier.position, listener.position], [0, index])
+    listener.inbox.checkBarrier(barrier)
+    scene.run(1)
+  })
+})
 
 test('a new machine learns the previous command from its snapshot, and causes no warning', () =>
   play((scene, leader) => {
