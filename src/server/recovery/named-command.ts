@@ -6,7 +6,7 @@
 
 import { exitCodes, FatalError } from '../base/errors.ts'
 import { isOldDirectoryName, replacingName } from '../storage/directory/judge-directory.ts'
-import { createDurably, type Disk, type ReadOnlyDisk, readWhole, unlessMissing } from '../storage/disk/disk.ts'
+import { createDurably, type Disk, readWhole, unlessMissing } from '../storage/disk/disk.ts'
 import { metafileName, readMetafile } from '../storage/small-files/metafile.ts'
 import { nextOldName, oldDirectoriesIn, oldNameAt, timeOfOldName } from './old-directories.ts'
 import { commandNoteName } from './replace-files.ts'
@@ -26,7 +26,7 @@ export interface NamedCommand {
  * Whether this command has already run with this `--keep-as` name, and has created the current files. Rejects with
  * FatalError when the name is invalid, sorts before an existing name, or was used by another command.
  */
-export async function hasRun(disk: ReadOnlyDisk, directory: string, named: NamedCommand): Promise<boolean> {
+export async function hasRun(disk: Disk, directory: string, named: NamedCommand): Promise<boolean> {
   const { command, name, unixMs } = named
   const refusal = (problem: string, example: string) => {
     const message = `Cannot keep the files as ${name}: ${problem}. Nothing was changed. Give a new name, such as ${example}.`
@@ -52,6 +52,8 @@ export async function hasRun(disk: ReadOnlyDisk, directory: string, named: Named
     names.includes(metafileName) && (await readMetafile(disk, directory)).identity.joinedIndex === 0
   if (hasBegunCluster === (command === 'reset')) throw refusal('another command has used that name', example)
   if (note && note !== noteOf(named)) throw refusal(`\`${note.trim()}\` has used that name`, example)
+  // If the command was killed before its last sync, a power cut would bring its marker back, and no node would start.
+  await disk.syncDirectory(directory)
   return true
 }
 

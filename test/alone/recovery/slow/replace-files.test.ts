@@ -6,6 +6,7 @@ import test from 'node:test'
 import { crc32 } from 'node:zlib'
 import { StorageFullError } from '../../../../src/server/base/errors.ts'
 import { checkBackup } from '../../../../src/server/recovery/check-backup.ts'
+import { hasRun, saveCommandNote } from '../../../../src/server/recovery/named-command.ts'
 import { refuseUsed, restoreDirectory } from '../../../../src/server/recovery/new-directory.ts'
 import { lastUsedIn, nextOldName, oldDirectoriesIn } from '../../../../src/server/recovery/old-directories.ts'
 import {
@@ -239,4 +240,28 @@ test('an undo after the interrupted repeat of a command returns to the files fro
   const original = dataOf(start)
   await run(start, 'reset')
   for await (const machine of interruptions(start, 'reset')) assert.equal(dataOf(await run(machine, 'undo')), original)
+})
+
+// Seed 656482235: the marker came back after a power cut, and the node did not start.
+test('a repeat that finds its command done makes that durable, even if the command was killed before its last sync', async () => {
+  const machine = await usedMachine()
+  const held = hold(machine)
+  const named = { command: 'restore', name: await nextOldName(held.disk, directory, 0), unixMs: 0 } as const
+  let isMarkerRemoved = false
+  const killed: NestedDisk = {
+    ...held.disk,
+    async remove(path) {
+      await held.disk.remove(path)
+      isMarkerRemoved ||= path === `${directory}/replacing`
+    },
+    syncDirectory: (path) => (isMarkerRemoved ? Promise.reject(new Error('killed')) : held.disk.syncDirectory(path)),
+  }
+  const restore = replaceFiles({ ...held, disk: killed }, named.name, async (path) => {
+    await restoreInto(held, path, 'b')
+    await saveCommandNote(held.disk, path, named)
+  })
+  await assert.rejects(restore, /killed/)
+  assert.equal(await hasRun(held.disk, directory, named), true)
+  machine.failPower(losesEverything)
+  assert.equal(await isFounded(hold(machine).disk, directory), true)
 })
