@@ -208,6 +208,21 @@ describe('a digest', () => {
     assert.deepEqual(delivery.instance.digest, { index: 4, version: 3, digest: crc32('state at 3'), problem: null })
   })
 
+  // Seed 656482370: no entry could be delivered after the read, and that ended the process.
+  test('is taken first if it becomes due at the applied entry while the log is read', async () => {
+    const { hooks, log, clock, delivery } = await setUpAt(2, described({ digest: true }))
+    const { read } = log
+    const readLate: typeof read = async (...range) => {
+      log.rules.digestIndex = 2
+      return await read(...range)
+    }
+    Object.assign(log, { read: readLate })
+    log.append(command(3))
+    delivery.commit(3)
+    await clock.settle()
+    assert.deepEqual(hooks.calls, ['digest', 'position', '2: 3'])
+  })
+
   async function askInBackground() {
     const open = []
     const kit = await askAtFour({ digest: true }, (hooks) => {
