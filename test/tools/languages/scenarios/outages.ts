@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { SidecarProcess } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
+import { validMs } from '../../../../src/server/node/services/sessions/local-session.ts'
 import type { Call, Scope } from '../protocol.ts'
 import { assertHas, type Scenarios, type Scene } from '../scene.ts'
 
@@ -78,8 +79,11 @@ export const outages: Scenarios = {
     const { cluster, own } = await startOnThree(s, ([url]) => url)
     const [holder, { attempt }] = await Promise.all([s.lock().next(), s.running()])
     cluster.signal(own.id, 'SIGSTOP')
+    // The node may have asked a quorum just before it froze. That answer rightly confirms the session for this long.
+    const expired = sleep(validMs + 100)
     await s.ask(`jobs/${s.name}/a`, 'DELETE')
     const step = await unconfirmedStep(holder, attempt)
+    await expired
     cluster.signal(own.id, 'SIGCONT')
     await assert.rejects(step.next(), /has ended/)
     await assert.rejects(step.value())
