@@ -87,7 +87,11 @@ test('one member is reset after a truncation, and all members are restored from 
     cluster.sidecars.map(async (node) => {
       assert.equal(await scene.write(node, 1000), false)
       const file = join(cluster.directory, `backup-${node.id}`)
-      return { file, index: JSON.parse(await succeeds(node, 'snapshot', file, '--json')).index }
+      // If the leader has saved an entry that no follower can save, reads wait too (raft/early-commit.ts). No majority
+      // then confirms the backup, which must say so, and must still hold every acknowledged key.
+      const { exitCode, out, error } = await command(node, 'snapshot', file, '--json')
+      assert.equal(exitCode, /No majority has confirmed .* Do not stop this node/.test(out) ? 3 : 0, out + error)
+      return { file, index: JSON.parse(out).index }
     }),
   )
   for (const { id } of [healthy, other]) assert.equal(await cluster.kill(id, 'SIGTERM'), 0)
