@@ -51,7 +51,7 @@ test('histories with sessions reach every situation that their checks are about'
   const others = Array.from({ length: 300 }, (_, at) => 400 + at * sessionSeedStep).filter(
     (seed) => drawProfile(seed).members === 3 && seed % fleetSeedStep !== 0,
   )
-  const seeds = [2040, 4180, 3560, 3540, 3620, 4220, 5380, 6760, 908, ...others]
+  const seeds = [2040, 4180, 3560, 3620, 4220, 5380, 6760, 3940, 4860, ...others]
   assert.deepEqual(missing(await runKept(seeds, { without, isEnough: (sofar) => missing(sofar).length === 0 })), [])
 })
 
