@@ -14,6 +14,7 @@ export const releases = [
   { version: '0.9.0', commit: 'c5447ec74c611f4c8de7de5d4b1cb65a75a50475', clusterVersion: 13 },
   { version: '0.10.0', commit: '26ce7059c99b350315a5c169cc36145693196a3c', clusterVersion: 14 },
   { version: '0.11.0', commit: 'c3808a6ee03a0cd16b0094daca8625d07a28be4c', clusterVersion: 14 },
+  { version: '0.12.0', commit: 'cc51e9ca937333d2472ac0da1752e35cc492b60c', clusterVersion: 14 },
 ] as const
 
 export type ReleaseName = NonNullable<(typeof releases)[number]['version']>
