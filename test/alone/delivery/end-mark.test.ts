@@ -34,7 +34,7 @@ async function snapshotOf(answer: (mark: string) => readonly [OutgoingHttpHeader
   try {
     const state = await webhook.snapshot()
     assert(state !== null)
-    return [String(await collect(state.body)), state.doubt !== null]
+    return String(await collect(state.body))
   } finally {
     await webhook.close()
     await server.stop()
@@ -42,7 +42,7 @@ async function snapshotOf(answer: (mark: string) => readonly [OutgoingHttpHeader
 }
 
 test('an application that repeats raft-end must append it', async () => {
-  assert.deepEqual(await snapshotOf((mark) => [{ 'raft-end': mark, server: 'nginx' }, `abc${mark}`]), ['abc', false])
+  assert.equal(await snapshotOf((mark) => [{ 'raft-end': mark }, `abc${mark}`]), 'abc')
   await assert.rejects(
     snapshotOf((mark) => [{ 'raft-end': mark }, 'ab']),
     /after 2 bytes without the text of raft-end/,
@@ -53,15 +53,12 @@ test('an application that repeats raft-end must append it', async () => {
   )
 })
 
-test('a snapshot without a proof is accepted, and doubted only behind a proxy', async () => {
-  for (const [headers, isDoubted] of [
-    [{}, false],
-    [{ server: 'gunicorn' }, false],
-    [{ server: 'nginx/1.22.1', 'content-length': 3 }, false],
-    [{ server: 'nginx/1.22.1' }, true],
-    [{ via: '1.1 gateway' }, true],
-  ] as const)
-    assert.deepEqual(await snapshotOf(() => [headers, 'abc']), ['abc', isDoubted], JSON.stringify(headers))
+test('a snapshot in chunks needs raft-end, also if nothing suggests a proxy', async () => {
+  await assert.rejects(
+    snapshotOf(() => [{}, 'abc']),
+    /without Content-Length or raft-end .*: send Content-Length, or repeat the header raft-end/,
+  )
+  assert.equal(await snapshotOf(() => [{ 'content-length': 3 }, 'abc']), 'abc')
 })
 
 test('a 413 for a snapshot names the limit of the server, and no setting for batches', () => {

@@ -55,8 +55,9 @@ test('an encoded snapshot stays encoded, and a hidden end mark is blamed on the 
   let isMarked = false
   const webhook = await webhookFor(t, (request, response) => {
     const end = isMarked ? String(request.headers['raft-end']) : ''
-    const headers = { 'content-encoding': 'gzip', 'raft-position': 1, ...(isMarked && { 'raft-end': end }) }
-    response.writeHead(200, headers).end(gzipSync(`state${end}`))
+    const body = gzipSync(`state${end}`)
+    const proof = isMarked ? { 'raft-end': end } : { 'content-length': body.length }
+    response.writeHead(200, { 'content-encoding': 'gzip', 'raft-position': 1, ...proof }).end(body)
   })
   const state = (await webhook.snapshot()) ?? assert.fail()
   assert.deepEqual([await collect(state.body), state.encoding], [gzipSync('state'), 'gzip'])

@@ -26,9 +26,10 @@ export async function startKvApp(): Promise<KvApp> {
     const answer = (status: number, value: unknown) => response.writeHead(status).end(JSON.stringify(value))
     if (request.url === '/raft/position') return answer(200, { position })
     if (request.url === '/raft/snapshot' && request.method === 'POST') {
-      response.writeHead(200, { 'raft-position': position })
+      const end = String(request.headers['raft-end'])
+      response.writeHead(200, { 'raft-position': position, 'raft-end': end })
       for (const item of [...state]) response.write(`${JSON.stringify(item)}\n`)
-      return response.end()
+      return response.end(end)
     }
     if (request.url === '/raft/snapshot') {
       const lines = body.toString().split('\n').slice(0, -1)

@@ -55,11 +55,15 @@ const reply =
 /** Sends the state in chunks, as an application with a large state does. */
 const stateAt =
   (position: number, ...chunks: readonly string[]): Answer =>
-  (response) => {
-    response.writeHead(200, { 'raft-position': position })
+  (response, request) => {
+    const end = String(request.headers['raft-end'])
+    response.writeHead(200, { 'raft-position': position, 'raft-end': end })
     for (const chunk of chunks) response.write(chunk)
-    response.end()
+    response.end(end)
   }
+
+/** Headers of a state whose end is never sent. */
+const unfinished = { 'raft-position': '4', 'content-length': 10_000_000 }
 
 function bodyOf(...chunks: readonly string[]) {
   return (async function* () {
@@ -116,7 +120,7 @@ const refused: readonly [name: string, answer: Answer, sentence: RegExp][] = [
       response.write('state')
       response.end()
     },
-    /without content-length and without chunks/,
+    /without Content-Length or raft-end/,
   ],
   ['204', reply(204, { 'raft-position': '4' }), /answered 204 .* the contract does not define/],
   ['202', reply(202, { 'raft-position': '4' }), /answered 202/],
@@ -168,7 +172,7 @@ test('the time-out applies to each part of the state, and not to the whole state
   let response: ServerResponse | null = null
   const answer: Answer = (given) => {
     response = given
-    given.writeHead(200, { 'raft-position': '4' })
+    given.writeHead(200, unfinished)
     given.write('first')
   }
   await withApp('whole', answer, async ({ webhook, clock }) => {
@@ -192,14 +196,12 @@ test('the time-out applies to each part of the state, and not to the whole state
 })
 
 const head = 'HTTP/1.1 200 OK\r\nraft-position: 4\r\n'
+const chunked = 'raft-end: mark\r\ntransfer-encoding: chunked\r\n\r\n'
 
 for (const [name, bytes] of [
-  ['within a chunk', `${head}transfer-encoding: chunked\r\n\r\n6\r\nsta`],
-  ['between chunks', `${head}transfer-encoding: chunked\r\n\r\n5\r\nstate\r\n`],
-  [
-    'between chunks, with connection: close',
-    `${head}connection: close\r\ntransfer-encoding: chunked\r\n\r\n5\r\nstate\r\n`,
-  ],
+  ['within a chunk', `${head}${chunked}6\r\nsta`],
+  ['between chunks', `${head}${chunked}5\r\nstate\r\n`],
+  ['between chunks, with connection: close', `${head}connection: close\r\n${chunked}5\r\nstate\r\n`],
   ['before its content-length', `${head}content-length: 6\r\n\r\nstate`],
   ['before its content-length, with connection: close', `${head}connection: close\r\ncontent-length: 6\r\n\r\nstate`],
 ] as const) {
@@ -226,7 +228,7 @@ for (const [name, bytes] of [
 test('batches use a connection of their own while the state is read', async () => {
   const answer: Answer = (response, request) => {
     if (request.url !== '/raft/snapshot') return reply(204)(response, request)
-    response.writeHead(200, { 'raft-position': '4' })
+    response.writeHead(200, unfinished)
     response.write('never ending')
   }
   await withApp('whole', answer, async ({ webhook, server }) => {
@@ -246,7 +248,7 @@ test('a state that is not read completely closes its connection', async () => {
   const answer: Answer = (response) => {
     open++
     response.on('close', () => open--)
-    response.writeHead(200, { 'raft-position': '4' })
+    response.writeHead(200, unfinished)
     response.write('x'.repeat(1_000_000))
   }
   await withApp('whole', answer, async ({ webhook }) => {
@@ -265,7 +267,7 @@ test('closing ends requests for a snapshot and transfers in progress', async () 
   let asked = 0
   const answer: Answer = (response) => {
     if (++asked > 1) return
-    response.writeHead(200, { 'raft-position': '4' })
+    response.writeHead(200, unfinished)
     response.write('state')
   }
   await withApp('whole', answer, async ({ webhook }) => {

@@ -41,7 +41,7 @@ async function withApp(secrets: readonly string[], run: (subject: Subject) => Pr
     received.push({ line: `${request.method} ${request.url}`, headers: request.headers, body })
     if (request.url === '/raft/position') response.end('{"position":41}')
     else if (request.method === 'POST' && request.url === '/raft/snapshot') {
-      response.writeHead(200, { 'raft-position': 41 }).end('state')
+      response.setHeader('raft-position', 41).end('state')
     } else response.writeHead(204).end()
   })
   const signer = new WebhookSigner({ secrets, cluster: 'orders', node: 'n1', clock })

@@ -1,7 +1,6 @@
 // Snapshots of the application's state. With them, the log can be compacted, and an instance can restart with empty
 // state.
 
-import { doubtAboutEnd } from '../../../server/delivery/http/end-mark.ts'
 import { encodingOf } from '../../../server/delivery/http/response.ts'
 import type { Entry } from '../../../server/raft/entry.ts'
 import { encodingWarning } from '../../../server/storage/snapshots/application-part.ts'
@@ -39,9 +38,9 @@ export const snapshots: readonly Check[] = [
       const { headers, read } = await subject.openSnapshot()
       await read()
       if ('content-length' in headers || 'raft-end' in headers) return undefined
-      const doubt = doubtAboutEnd(headers)
-      if (doubt !== null) throw new Failure(doubt)
-      return 'only without a proxy, because the snapshot has no proof of its end: send Content-Length, or repeat the header raft-end and append its text to the state'
+      throw new Failure(
+        'The snapshot has no proof of its end, so a node refuses it: send Content-Length, or repeat the header raft-end and append its text to the state',
+      )
     },
   },
   {

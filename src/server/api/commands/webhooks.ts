@@ -196,7 +196,7 @@ export const webhooks = {
       answers: {
         200: {
           description:
-            'The state at one position. Send Content-Length or raft-end. Chunks without either are accepted, but a proxy can make a truncated state look complete. A state with Content-Encoding gets a warning, because it is stored and sent back without being unpacked.',
+            'The state at one position. It needs Content-Length or raft-end, because a proxy can make a truncated state look complete. A state with Content-Encoding gets a warning, because it is stored and sent back without being unpacked.',
           headers: {
             'raft-position': positionHeader,
             'raft-end': {

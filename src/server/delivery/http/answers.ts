@@ -162,9 +162,9 @@ export function judgeSnapshotAnswer(
     throw new Error(`${describe(answer)} with raft-position ${received} when asked for a snapshot: ${wanted}`)
   }
   if (isBounded) return position
-  const problem = 'without content-length and without chunks'
-  const wantedLength = 'send one of them, because a truncated state would go unnoticed'
-  throw new Error(`${describe(answer)} ${problem} when asked for a snapshot: ${wantedLength}`)
+  throw new Error(
+    `${describe(answer)} without Content-Length or raft-end when asked for a snapshot, so a truncated state would go unnoticed: send Content-Length, or repeat the header raft-end and append its text to the state`,
+  )
 }
 
 /**

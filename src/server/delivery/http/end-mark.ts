@@ -1,8 +1,6 @@
 // Proves that a snapshot has arrived whole. When an application dies amid its answer, a proxy such as nginx may still
 // end that answer in the regular way. So the node sends a random text, which the application appends to its state.
 
-import type { ResponseHeaders } from './response.ts'
-
 /** The state without the mark. Throws at its end when the mark is missing. */
 export function withoutEndMark(
   body: AsyncIterable<Uint8Array>,
@@ -41,16 +39,4 @@ export function withoutEndMark(
 
 export function hiddenEnd(encoding: string): string {
   return `the state of the application has Content-Encoding ${encoding}, which hides the text of raft-end. Turn off compression for the hooks`
-}
-
-const proxies = /nginx|openresty|angie|apache(?!-coyote)|caddy|envoy|traefik|haproxy|varnish|litespeed|lighttpd|-iis/i
-
-/** Why a snapshot with these headers may be cut short unnoticed, as a sentence. Null when nothing suggests that. */
-export function doubtAboutEnd(headers: ResponseHeaders): string | null {
-  if ('content-length' in headers || 'raft-end' in headers) return null
-  if (headers.via === undefined && !proxies.test(String(headers.server))) return null
-  return (
-    'Snapshots of the application come through a proxy, which can make a broken one look complete. ' +
-    'Answer POST /snapshot with Content-Length, or repeat the header raft-end and append its text to the state'
-  )
 }

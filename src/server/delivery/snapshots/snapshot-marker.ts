@@ -14,7 +14,7 @@ interface Request {
 
 /** Holds the pending request for the application's state at one log index, until delivery reaches that index. */
 export class SnapshotMarker {
-  /** Why the last captured state of the application may be truncated, as a sentence. Otherwise null. */
+  /** Why the last captured state of the application may not be restorable, as a sentence. Otherwise null. */
   doubt: string | null = null
   #request: Request | null = null
   #isSecondTry = false

@@ -226,7 +226,7 @@ const wrong: Readonly<Record<string, readonly [check: string, sentence: RegExp, 
   ],
   'streams a snapshot through a proxy without a proof of its end': [
     'snapshot-end',
-    /through a proxy, .* Content-Length, or repeat the header raft-end/,
+    /no proof of its end, .* Content-Length, or repeat the header raft-end/,
     () => [streamingApp(() => [{ server: 'nginx/1.22.1' }, ''])],
   ],
   'compares "after" before it holds the lock': [
@@ -337,11 +337,12 @@ const wrong: Readonly<Record<string, readonly [check: string, sentence: RegExp, 
       new (class extends ExampleApp {
         override async sendSnapshot(response: ServerResponse): Promise<void> {
           const { position } = this
-          response.writeHead(200, { 'raft-position': String(position) }).flushHeaders()
+          const end = String(response.req.headers['raft-end'])
+          response.writeHead(200, { 'raft-position': String(position), 'raft-end': end }).flushHeaders()
           // The checker runs in the same event loop. A batch that it sends after the headers arrives within these
           // turns.
           for (let turn = 0; turn < 200 && this.position === position; turn++) await nextTurn()
-          response.end(JSON.stringify(this.state))
+          response.end(JSON.stringify(this.state) + end)
         }
       })(),
     ],
@@ -1104,7 +1105,7 @@ describe('a text that a database refuses', () => {
 describe('a streamed snapshot', () => {
   const cases: Record<string, [Parameters<typeof streamingApp>[0], Checked['status'], RegExp]> = {
     'passes with raft-end behind a proxy': [(end) => [{ 'raft-end': end, via: '1.1 proxy' }, end], 'ok', /cut short$/],
-    'passes with a remark if it has no proof and no proxy': [() => [{}, ''], 'ok', /has no proof of its end/],
+    'fails if it has no proof and no proxy': [() => [{}, ''], 'failed', /has no proof of its end/],
     'fails with a line break after the text': [
       (end) => [{ 'raft-end': end }, `${end}\n`],
       'failed',

@@ -22,7 +22,7 @@ function application({ port }: Place) {
     const body = await text(request).catch(() => null)
     const path = body === null ? null : `${request.method} ${request.url}`
     if (path === 'GET /raft/position') response.end(`{"position":${position}}`)
-    else if (path === 'POST /raft/snapshot') response.writeHead(200, { 'raft-position': position }).end('state')
+    else if (path === 'POST /raft/snapshot') response.setHeader('raft-position', position).end('state')
     else if (path === 'PUT /raft/snapshot') {
       position = Number(request.headers['raft-position'])
       response.writeHead(204).end()

@@ -18,7 +18,7 @@ function application({ port }: Place) {
     for await (const chunk of request) chunks.push(chunk as Buffer)
     const path = `${request.method} ${request.url}`
     if (path === 'GET /raft/position') response.end(`{"position":${position}}`)
-    else if (path === 'POST /raft/snapshot') response.writeHead(200, { 'raft-position': position }).end('state')
+    else if (path === 'POST /raft/snapshot') response.setHeader('raft-position', position).end('state')
     else if (path === 'PUT /raft/snapshot') {
       position = Number(request.headers['raft-position'])
       response.writeHead(204).end()

@@ -47,10 +47,10 @@ function hooks({ packs = false } = {}) {
     app.seen.set(route, headers)
     if (app.refuses) return response.writeHead(400).end()
     if (route === 'GET /raft/position') return response.end(JSON.stringify({ position: app.position }))
-    if (route === 'POST /raft/snapshot')
-      return response
-        .writeHead(200, { 'raft-position': app.position, ...(packs && { 'content-encoding': 'gzip' }) })
-        .end(packs ? gzipSync(app.state) : app.state)
+    if (route === 'POST /raft/snapshot') {
+      if (packs) response.setHeader('content-encoding', 'gzip')
+      return response.setHeader('raft-position', app.position).end(packs ? gzipSync(app.state) : app.state)
+    }
     if (route === 'POST /raft/apply') {
       const { commands } = JSON.parse(String(body))
       for (const { command } of commands) app.state += command

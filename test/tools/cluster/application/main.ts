@@ -56,8 +56,9 @@ async function answer(request: IncomingMessage): Promise<Answer> {
 }
 
 function send(response: ServerResponse, { status, body, headers }: Answer): void {
-  response.writeHead(status, { 'content-type': 'application/json', ...headers })
-  response.end(body === undefined ? '' : JSON.stringify(body))
+  const text = body === undefined ? '' : JSON.stringify(body)
+  const length = status === 204 ? {} : { 'content-length': Buffer.byteLength(text) }
+  response.writeHead(status, { 'content-type': 'application/json', ...length, ...headers }).end(text)
 }
 
 function serve(request: IncomingMessage, response: ServerResponse): void {
