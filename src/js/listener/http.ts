@@ -52,7 +52,12 @@ export function handlerFor(answer: (request: SidecarRequest) => Promise<Listener
     // The second argument does not tell them apart, because many Fetch runtimes pass a context there.
     const isNode = 'readableEnded' in request
     const { status, body } = await answer(isNode ? fromNode(request) : fromFetch(request)).catch(answerToError)
-    const headers = { ...(body && { 'content-type': 'application/json' }), ...(status === 405 && { allow: 'POST' }) }
+    const headers = {
+      // Tells the node that it may ask for the position with an empty batch.
+      'raft-probe': 'true',
+      ...(body && { 'content-type': 'application/json' }),
+      ...(status === 405 && { allow: 'POST' }),
+    }
     const text = body ? JSON.stringify(body) : null
     if (!isNode) {
       // After the refusal of an unread request, workerd would drop the connection, and the next request with it.

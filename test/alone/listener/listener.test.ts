@@ -84,6 +84,15 @@ describe('a listener', () => {
     assert.match((await send(cache, unsigned)).detail, /is not signed/)
   })
 
+  it('tells the node in every answer that it knows probes', async () => {
+    const database = { secret, commit: (take: TakeBatch) => take({ position: 3, timestamp }) }
+    for (const options of [cache, database])
+      for (const batch of [probe, batchOf(0, 1)]) {
+        const { headers } = await createListener(options)(new Request('http://localhost', signed(batch)))
+        assert.equal(headers.get('raft-probe'), 'true')
+      }
+  })
+
   const good = signed(batchOf(0, 1))
   const withHeader = (name: string, value: string) => ({ ...good, headers: { ...good.headers, [name]: value } })
   const withCommand = (fields: object) => signed({ after: 0, commands: [{ index: 1, term: 1, timestamp, ...fields }] })
@@ -189,6 +198,13 @@ describe('a database', () => {
     assert.deepEqual(await deliver(commit, batchOf(0, 2, 5)), { status: 204 })
     for (const batch of [batchOf(0, 2, 5), batchOf(2, 5, 6), batchOf(6, 7), probe])
       for (const missed of [false, true]) assert.deepEqual(await deliver(commit, { ...batch, missed }), conflictAt(5))
+    assert.deepEqual(state, { position: 5, timestamp, rows: [2, 5] })
+  })
+
+  it('tells its position to a probe with any `after`, and saves nothing', async () => {
+    const { state, commit } = openDatabase()
+    await deliver(commit, batchOf(0, 2, 5))
+    for (const after of [1, 5, 6]) assert.deepEqual(await deliver(commit, { ...probe, after }), conflictAt(5))
     assert.deepEqual(state, { position: 5, timestamp, rows: [2, 5] })
   })
 
