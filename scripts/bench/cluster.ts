@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { appSecret } from '../harness/app-secret.ts'
 import { freePorts } from '../harness/ports.ts'
 import { cpuMs, memoryMiB } from '../harness/process-usage.ts'
 import { until } from '../harness/until.ts'
@@ -59,7 +60,14 @@ export class Cluster {
     this.#pinnedFor = null
     const command = delayed(this.system.delays, node.peerPort, [program, ...args])
     const child = spawn(...onCores(this.system.cores?.[this.nodes.indexOf(node)], command), {
-      env: { PATH: process.env.PATH, ...env, ...this.#env, ...settings, ...profilerEnv(this.system) },
+      env: {
+        PATH: process.env.PATH,
+        APP_SECRET: appSecret,
+        ...env,
+        ...this.#env,
+        ...settings,
+        ...profilerEnv(this.system),
+      },
       stdio: ['ignore', log, log],
     })
     closeSync(log)

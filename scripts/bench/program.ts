@@ -3,6 +3,7 @@
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { compileText } from '../build/compile.ts'
+import { appSecret } from '../harness/app-secret.ts'
 import type { Functions } from './programs/serve.ts'
 import { profilerEnv, type System } from './systems.ts'
 
@@ -30,7 +31,8 @@ export class Program<Offered extends Functions> {
     args: readonly (string | number)[],
     system?: System,
   ): Promise<Program<Offered>> {
-    return new Program(process.execPath, [await compileProgram(name), ...args], profilerEnv(system))
+    const env = { APP_SECRET: appSecret, ...profilerEnv(system) }
+    return new Program(process.execPath, [await compileProgram(name), ...args], env)
   }
 
   get pid(): number {

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../src/js/client/client.ts'
 import { compileText } from '../build/compile.ts'
+import { appSecret } from '../harness/app-secret.ts'
 import { type Place, prepareNodes } from '../harness/application-cluster.ts'
 import { hostOf } from '../harness/proxies.ts'
 import { leaderFaults, RoutedCluster } from '../harness/routed-cluster.ts'
@@ -129,7 +130,8 @@ async function startCounters(checkout: string, program: string) {
     const counter = new Subprocess(`the application ${id}`)
     function start(slowSeconds = 0): void {
       const numbers = [sidecar.apiPort, port, slowSeconds * replayedPerSecond, slowSeconds * 1000]
-      counter.run([process.execPath, program, checkout, hostOf(Number(id.slice(1)) - 1), ...numbers.map(String)])
+      const args = [checkout, hostOf(Number(id.slice(1)) - 1), ...numbers.map(String)]
+      counter.run([process.execPath, program, ...args], { env: { ...process.env, APP_SECRET: appSecret } })
     }
     return Object.assign(counter, { start })
   }

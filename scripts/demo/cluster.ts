@@ -1,5 +1,6 @@
 // Three machines and a spare one, each with a sidecar and an application: their addresses, and how to start them.
 
+import { randomBytes } from 'node:crypto'
 import { compiledPath, sidecarProgram } from '../build/compile.ts'
 import { freePorts } from '../harness/ports.ts'
 import type { ChildPlan, Children } from './children.ts'
@@ -21,6 +22,7 @@ export async function planMachines(folder: string): Promise<Machine[]> {
   const address = (at: number) => `127.0.0.1:${ports[at]}`
   const members = ids.slice(0, founders).map((id, at) => `${id}=${address(at * 4)}`)
   const places = ids.slice(0, founders).map((_, at) => address(at * 4))
+  const APP_SECRET = `whsec_${randomBytes(24).toString('base64')}`
   return ids.map((id, at) => {
     const apiUrl = `http://${address(at * 4 + 1)}`
     const appUrl = `http://${address(at * 4 + 2)}`
@@ -34,7 +36,7 @@ export async function planMachines(folder: string): Promise<Machine[]> {
       application: {
         name: `application-${id}`,
         arguments: [compiledPath('test/apps/task-queue/main.ts'), ...flags],
-        environment: {},
+        environment: { APP_SECRET },
       },
       sidecar: {
         name: `sidecar-${id}`,
@@ -47,6 +49,7 @@ export async function planMachines(folder: string): Promise<Machine[]> {
           DATA_DIR: 'data',
           API_LISTEN: address(at * 4 + 1),
           APP_URL: `http://${address(at * 4 + 3)}/raft`,
+          APP_SECRET,
           ADVERTISE_APP_URL: appUrl,
           // A demo needs little of the disk, and starts faster.
           SEGMENT_BYTES: '2MiB',

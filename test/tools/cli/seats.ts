@@ -3,6 +3,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { TestContext } from 'node:test'
+import { appSecret } from '../../../scripts/harness/app-secret.ts'
 import { startCluster } from '../../../scripts/harness/application-cluster.ts'
 import type { Status } from '../../../scripts/harness/processes.ts'
 import { createHooks, PoisonCommand } from '../../../src/js/client/hooks.ts'
@@ -46,6 +47,7 @@ class Seats {
 
   #hooksOf({ hasDigest = false, ...release }: Release) {
     return createHooks({
+      secret: appSecret,
       ...release,
       ...(hasDigest && { digest: () => JSON.stringify(this.sold) }),
       apply: (command, { index }) => {

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
+import { appSecret } from '../../../scripts/harness/app-secret.ts'
 import { type ApplicationCluster, type Place, startCluster } from '../../../scripts/harness/application-cluster.ts'
 import { createHooks, type Hooks, type LeadershipChange, PoisonCommand } from '../../../src/js/client/hooks.ts'
 
@@ -29,7 +30,7 @@ export interface Refused {
 }
 
 export interface ApplicationOptions {
-  /** Secret for checking signatures. */
+  /** Secret for checking signatures. Default: the one that the harness gives to nodes. */
   readonly secret?: string
   readonly isHealthy?: boolean
 }
@@ -51,7 +52,7 @@ export class HookedApplication {
   #position = 0
   #held: Promise<void> | null = null
 
-  constructor({ id, port }: Place, { secret, isHealthy = true }: ApplicationOptions = {}) {
+  constructor({ id, port }: Place, { secret = appSecret, isHealthy = true }: ApplicationOptions = {}) {
     this.#id = id
     this.#port = port
     this.isHealthy = isHealthy
@@ -67,7 +68,7 @@ export class HookedApplication {
       leadership: (change) => {
         this.news.push({ ...change, position: this.#position })
       },
-      ...(secret === undefined ? {} : { secret }),
+      secret,
     })
   }
 

@@ -1,5 +1,6 @@
 // Real sidecars, each with a small ledger in the test process whose rules a test can change, as a deployment does.
 
+import { appSecret } from '../../../scripts/harness/app-secret.ts'
 import { ApplicationCluster, prepareNodes } from '../../../scripts/harness/application-cluster.ts'
 import { createHooks, type Hooks } from '../../../src/js/client/hooks.ts'
 
@@ -33,6 +34,7 @@ export class Ledger {
     if (!keepsState) this.state = { total: 0, position: 0 }
     const { hasDigest, ...described } = machine ?? {}
     this.#hooks = createHooks({
+      secret: appSecret,
       ...described,
       ...(hasDigest && { digest: () => String(this.state.total) }),
       position: () => this.state.position,

@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { compiledPath } from '../../../../scripts/build/compile.ts'
+import { appSecret } from '../../../../scripts/harness/app-secret.ts'
 import { type Client, createClient } from '../../../../src/js/client/client.ts'
 import type { LoopDisk } from '../../../tools/storage/disk/loop-device.ts'
 import type { HistoryFile } from '../history.ts'
@@ -48,6 +49,7 @@ const settings = {
   PEER_SECRET: `peer_${randomBytes(32).toString('base64url')}`,
   API_LISTEN: `0.0.0.0:${apiPort}`,
   API_TOKEN: apiToken,
+  APP_SECRET: appSecret,
   SEGMENT_BYTES: '64KiB',
   MAX_COMMAND_BYTES: '16KiB',
   SNAPSHOT_THRESHOLD: '300',
@@ -98,7 +100,10 @@ export class Machine implements Host {
     this.setClock('+0')
     site.network.connect(this)
     this.#client = this.#takeNextAddress()
-    const own = (path: string) => ({ argv: [path, JSON.stringify(this.#setup())] as const, env: {} })
+    const own = (path: string) => ({
+      argv: [path, JSON.stringify(this.#setup())] as const,
+      env: { APP_SECRET: appSecret },
+    })
     this.sidecar = this.#service('sidecar', () => ({ argv: [this.program, 'run'], env: this.#sidecarSettings() }))
     this.application = this.#service('application', () => own(site.application))
     this.worker = this.#service('worker', () => own(compiledPath('test/real/faults/programs/worker.ts')))

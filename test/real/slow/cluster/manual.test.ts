@@ -11,6 +11,7 @@ import { join, relative } from 'node:path'
 import { describe, it } from 'node:test'
 import { transformSync } from 'esbuild'
 import { project } from '../../../../scripts/build/compile.ts'
+import { appSecret } from '../../../../scripts/harness/app-secret.ts'
 import { freePorts } from '../../../../scripts/harness/ports.ts'
 import { ClusterProcesses } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
@@ -97,6 +98,7 @@ async function run(example: Example, ports: ReadonlyMap<string, number>, cwd: st
     API_LISTEN: `127.0.0.1:${ports.get('4001')}`,
     RAFT_SIDECAR_URL: `http://127.0.0.1:${ports.get('4001')}`,
     ...(ports.has('8080') && { RAFT_APP_URL: `http://127.0.0.1:${ports.get('8080')}/raft` }),
+    APP_SECRET: appSecret,
     PYTHONPATH: join(project, 'src/python'),
   }
   const child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] })

@@ -10,6 +10,7 @@ import { describe, it, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
 import { project, sidecarProgram } from '../../../../scripts/build/compile.ts'
 import { libraries } from '../../../../scripts/build/package.ts'
+import { appSecret } from '../../../../scripts/harness/app-secret.ts'
 import { freePorts } from '../../../../scripts/harness/ports.ts'
 import { ClusterProcesses } from '../../../../scripts/harness/processes.ts'
 import { Subprocess } from '../../../../scripts/harness/subprocess.ts'
@@ -94,7 +95,13 @@ async function check(t: TestContext, old: readonly [string, ...string[]]): Promi
     })
     assert.deepEqual(node.surprises, [])
     return async (...args: readonly string[]) => {
-      const env = { PATH: process.env.PATH, RAFT_SIDECAR_URL: apiUrl, RAFT_APP_URL: appUrl, API_TOKEN: token }
+      const env = {
+        PATH: process.env.PATH,
+        RAFT_SIDECAR_URL: apiUrl,
+        RAFT_APP_URL: appUrl,
+        APP_SECRET: appSecret,
+        API_TOKEN: token,
+      }
       return (await promisify(execFile)(runtime, [...flags, ...args], { cwd, env, timeout: 120_000 })).stdout
     }
   }

@@ -14,6 +14,7 @@ import { build } from 'esbuild'
 import type { Bill } from '../../../../scripts/build/bill-of-materials.ts'
 import { project } from '../../../../scripts/build/compile.ts'
 import { buildTypes } from '../../../../scripts/build/types.ts'
+import { appSecret } from '../../../../scripts/harness/app-secret.ts'
 import { freePorts } from '../../../../scripts/harness/ports.ts'
 import { ClusterProcesses } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
@@ -408,7 +409,10 @@ test('the example of the manual proposes a command, applies it, and reads the ou
   })
   t.after(() => cluster.close())
   const { apiUrl } = await cluster.leader()
-  assert.equal(await application('example.mjs', { API_URL: apiUrl, APP_PORT: String(appPort) }), '1\n')
+  assert.equal(
+    await application('example.mjs', { API_URL: apiUrl, APP_PORT: String(appPort), APP_SECRET: appSecret }),
+    '1\n',
+  )
 })
 
 test('the example of a machine prints what it says under `dev`', async () => {

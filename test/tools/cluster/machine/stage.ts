@@ -1,6 +1,7 @@
 // Real sidecars, each with an instance of a machine in the test process. A test deploys releases to them.
 
 import assert from 'node:assert/strict'
+import { appSecret } from '../../../../scripts/harness/app-secret.ts'
 import { ApplicationCluster, prepareNodes } from '../../../../scripts/harness/application-cluster.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { since } from '../../../../src/common/cluster-version.ts'
@@ -33,10 +34,10 @@ export class Stage extends ApplicationCluster<Deployment> {
     return await new Stage(nodes).open(({ clusterVersion }) => clusterVersion >= since.instances)
   }
 
-  /** Where an instance finds this sidecar, and where it must listen. */
-  placeOf(id = 'n1'): { readonly url: string; readonly port: number } {
+  /** Where an instance finds this sidecar, where it must listen, and the secret of both. */
+  placeOf(id = 'n1'): { readonly url: string; readonly port: number; readonly secret: string } {
     const { sidecar, port } = this.get(id)
-    return { url: sidecar.apiUrl, port }
+    return { url: sidecar.apiUrl, port, secret: appSecret }
   }
 
   /** The answer of STATUS_LISTEN. */

@@ -1,6 +1,7 @@
 // A state machine that counts the commands of each lane, so that its size does not grow under load. It also records
 // the commands of schedules.
 
+import { appSecret } from '../../../../scripts/harness/app-secret.ts'
 import { createHooks } from '../../../../src/js/client/hooks.ts'
 import { dueOf } from '../../../../src/server/store/schedules.ts'
 
@@ -13,6 +14,7 @@ export class Tally {
   state: State = { counts: {}, due: [] }
   readonly #port: number
   readonly #hooks = createHooks({
+    secret: appSecret,
     apply: (lane, { key, timestampMs }) => {
       const { counts, due } = this.state
       const dueMs = dueOf({ origin: 0, key })?.dueMs

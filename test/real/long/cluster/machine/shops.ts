@@ -2,6 +2,7 @@
 
 import { setTimeout } from 'node:timers/promises'
 import { compileText } from '../../../../../scripts/build/compile.ts'
+import { appSecret } from '../../../../../scripts/harness/app-secret.ts'
 import { freePorts } from '../../../../../scripts/harness/ports.ts'
 import { Subprocess } from '../../../../../scripts/harness/subprocess.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
@@ -30,7 +31,12 @@ export class Shops {
   start(id: string): void {
     if (this.#children.get(id)?.isRunning) return
     const { apiUrl, env: settings } = this.#stage.processes.get(id)
-    const env = { RAFT_SIDECAR_URL: apiUrl, RAFT_APP_URL: settings.APP_URL, PORT: `${this.#portOf(id)}` }
+    const env = {
+      RAFT_SIDECAR_URL: apiUrl,
+      RAFT_APP_URL: settings.APP_URL,
+      APP_SECRET: appSecret,
+      PORT: `${this.#portOf(id)}`,
+    }
     this.#children.get(id)?.run([process.execPath, this.#program], { env })
   }
 

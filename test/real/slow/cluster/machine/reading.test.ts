@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { compileText } from '../../../../../scripts/build/compile.ts'
+import { appSecret } from '../../../../../scripts/harness/app-secret.ts'
 import { Subprocess } from '../../../../../scripts/harness/subprocess.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { defineMachine } from '../../../../../src/js/machine/machine.ts'
@@ -87,7 +88,7 @@ describe('a further process', () => {
     const primary = new Subprocess('the primary')
     t.after(() => primary.stop())
     primary.run([process.execPath, program], {
-      env: { RAFT_SIDECAR_URL: url, RAFT_APP_URL: `http://127.0.0.1:${port}/raft` },
+      env: { RAFT_SIDECAR_URL: url, RAFT_APP_URL: `http://127.0.0.1:${port}/raft`, APP_SECRET: appSecret },
     })
     await until(() => primary.log.join('').includes('second:'))
     assert.match(primary.log.join(''), /first: started.*second: .*definition\.connect\(\)/s)
