@@ -41,9 +41,12 @@ export function addDevCommand(program: Command, environment: CliEnvironment, don
         .argParser(unquoted('--webhook', parseWebhookTarget))
         .conflicts('hooks'),
     )
-    .option('--probe', 'let the nodes ask the listener for its position, as APP_WEBHOOK_PROBE=true does')
+    .option('--probe', 'always probe the listener, as APP_WEBHOOK_PROBE=true does')
     .option('--verbose', 'show every line of the nodes, not only leaders and problems')
-    .option('--json', 'print only {"url":…,"urls":[…]} when writes succeed, and end when a piped standard input closes')
+    .option(
+      '--json',
+      'print only {"url":…,"urls":[…],"secret":…} when ready, and end when a piped standard input closes',
+    )
     .showHelpAfterError('Put -- before the program, so that its options are not taken for those of dev.')
     .addHelpText(
       'after',
@@ -51,13 +54,14 @@ export function addDevCommand(program: Command, environment: CliEnvironment, don
 Each copy gets RAFT_SIDECAR_URL, RAFT_NODE and PORT, with --hooks RAFT_APP_URL, and with --hooks or --webhook APP_SECRET.
 Without a program, --hooks alone sends webhooks to port 8080, or to --app-port.
 With a URL as --webhook, the program runs only once, with the URL's port as PORT and all nodes in RAFT_SIDECAR_URL.
-The nodes then sign with the APP_SECRET in your environment or .env, if there is one. They read no other setting there.
+With a URL or without a program, the nodes sign with the APP_SECRET in your environment or .env.
+If your application needs a new secret, dev prints it, and keeps it in --data.
 Ctrl-C sends each copy SIGTERM, and gives it 30 seconds to exit.
 From a script, signal the whole process group, because npx may not pass the signal on.
 A copy that exits is not restarted, and dev ends when the last copy has exited.
 With --kill, a killed node starts again after three seconds.
 After an upgrade of a state machine, its earlier version cannot use the folder of --data, so copy the folder first.
-${examples('dev', 'dev --data .raft -- npm start', 'dev --nodes 3 --kill -- node app.js', 'dev --nodes 3 --webhook /commands --probe -- node listener.js', 'dev --nodes 3 --webhook http://127.0.0.1:8787/commands --probe', 'dev --nodes 3 --hooks -- node machine.js')}`,
+${examples('dev', 'dev --data .raft -- npm start', 'dev --nodes 3 --kill -- node app.js', 'dev --nodes 3 --webhook /commands -- node listener.js', 'dev --nodes 3 --webhook http://127.0.0.1:8787/commands', 'dev --nodes 3 --hooks -- node machine.js')}`,
     )
     .action(async (application: string[], options: DevOptions) => {
       const { dev } = await import('./dev/dev.ts')

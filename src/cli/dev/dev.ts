@@ -20,7 +20,7 @@ import { onSignals } from '../programs/signals.ts'
 import { CombinedLog, followOutput } from './combined-log.ts'
 import { LocalNode } from './local-node.ts'
 import { MachineEdits } from './machine-edits.ts'
-import { type DevOptions, type PlannedNode, planPlaces } from './plan.ts'
+import { type DevOptions, type Plan, planCluster } from './plan.ts'
 
 /** Time that the application gets to stop before it is killed. Workers give their jobs 25 s by default. */
 const graceMs = 30_000
@@ -30,10 +30,9 @@ const graceMs = 30_000
  */
 const graceAfterEditMs = 1000
 
-interface Run {
+interface Run extends Plan {
   readonly command: readonly string[]
   readonly options: DevOptions
-  readonly places: readonly PlannedNode[]
   readonly temporary: string
   readonly guard: Guard
   readonly log: CombinedLog
@@ -52,13 +51,13 @@ export async function dev(command: readonly string[], options: DevOptions, envir
   const failure = command[0] === undefined ? null : programFailure(command[0])
   if (failure !== null) throw failure
   const temporary = resolve(tmpdir(), `raft-sidecar-dev-${randomBytes(6).toString('hex')}`)
-  const places = await planPlaces(options, command.length > 0, temporary)
+  const plan = await planCluster(options, command.length > 0, temporary)
   const [stop, hurry] = [new AbortController(), new AbortController()]
   setMaxListeners(0, stop.signal, hurry.signal, process.stdout)
   const stopListening = listenForEnd(stop, hurry, options.json === true)
   const log = new CombinedLog(environment, options.json === true)
   const [guard, edits] = [new Guard(temporary), new MachineEdits(log)]
-  const run = { command, options, places, temporary, guard, log, stop, hurrying: hurry.signal, edits }
+  const run = { ...plan, command, options, temporary, guard, log, stop, hurrying: hurry.signal, edits }
   try {
     guard.start()
     if (options.hooks && options.data === undefined && command.length > 0) await edits.listen()
@@ -146,10 +145,10 @@ function createDirectory(path: string): void {
 }
 
 /** Prints that the cluster is ready, with its URLs and hints on how to use it. */
-async function announce({ places, command, options, log }: Run, { stdout }: CliEnvironment): Promise<void> {
+async function announce({ places, secret, command, options, log }: Run, { stdout }: CliEnvironment): Promise<void> {
   const { json, data, webhook } = options
   const urls = places.map(({ url }) => url)
-  if (json) return await stdout(`${JSON.stringify({ url: urls[0], urls })}\n`)
+  if (json) return await stdout(`${JSON.stringify({ url: urls[0], urls, secret: secret?.value })}\n`)
   const lines = [
     `Ready. The dashboard is at ${urls[0]}`,
     ...(command.length > 0
@@ -159,6 +158,7 @@ async function announce({ places, command, options, log }: Run, { stdout }: CliE
             : `${id} is at ${url}`,
         )
       : [`Clients and the command line use it with RAFT_SIDECAR_URL=${urls.join(',')}`]),
+    ...(secret?.mustBeShown ? [`Before you start your application, run: export APP_SECRET=${secret.value}`] : []),
     ...(webhook === undefined
       ? []
       : [

@@ -13,32 +13,24 @@ import { freePorts, listenError } from './ports.ts'
 /** Creates the directory at the first run. Replaces a kept port that another program has taken meanwhile. */
 export async function keptPeerPorts(directory: string, nodes: number): Promise<readonly number[]> {
   const file = join(directory, 'raft-sidecar-dev.json')
-  const cannot = `Cannot keep the data in ${directory}`
-  function onDisk<Result>(act: () => Result): Result {
-    try {
-      return act()
-    } catch (cause) {
-      throw new FatalError(exitCodes.ioError, `${cannot}: ${messageOf(cause)}. Give another --data`, { cause })
-    }
-  }
-
+  const cannot = cannotKeep(directory)
   function keep(peerPorts: readonly number[], flag: 'w' | 'wx'): readonly number[] {
-    onDisk(() => writeFileSync(file, `${JSON.stringify({ peerPorts })}\n`, { flag }))
+    onDisk(directory, () => writeFileSync(file, `${JSON.stringify({ peerPorts })}\n`, { flag }))
     return peerPorts
   }
   function ignoreInGit(): void {
     const ignore = join(directory, '.gitignore')
-    if (!existsSync(ignore)) onDisk(() => writeFileSync(ignore, '*\n'))
+    if (!existsSync(ignore)) onDisk(directory, () => writeFileSync(ignore, '*\n'))
   }
 
   if (!existsSync(file)) {
-    onDisk(() => mkdirSync(directory, { recursive: true }))
-    if (!onDisk(() => readdirSync(directory)).every(isHarmless))
+    onDisk(directory, () => mkdirSync(directory, { recursive: true }))
+    if (!onDisk(directory, () => readdirSync(directory)).every(isHarmless))
       throw usageError(`${cannot}: it holds files that are not from dev. Give a new or empty directory`)
     ignoreInGit()
     return keep(await freePorts(nodes), 'wx')
   }
-  const { peerPorts } = Object(parseInput(onDisk(() => readFileSync(file, 'utf8'))))
+  const { peerPorts } = Object(parseInput(onDisk(directory, () => readFileSync(file, 'utf8'))))
   if (!Array.isArray(peerPorts) || !peerPorts.every((port) => Number.isInteger(port) && port > 0 && port < 65_536))
     throw new FatalError(exitCodes.dataError, `${cannot}: ${file} is damaged. Delete the directory, or give another`)
   if (peerPorts.length !== nodes)
@@ -58,6 +50,28 @@ export async function keptPeerPorts(directory: string, nodes: number): Promise<r
     peerPorts.map((port, at) => (errors[at] === null ? port : spare[at])),
     'w',
   )
+}
+
+/** Returns the secret of an earlier run, so that a running application can keep it. Otherwise saves `drawn`. */
+export function keptSecret(directory: string, drawn: string): string {
+  const file = join(directory, 'app-secret')
+  const kept = existsSync(file) ? onDisk(directory, () => readFileSync(file, 'utf8')).trim() : ''
+  if (/^whsec_[A-Za-z0-9+/]{32}$/.test(kept)) return kept
+  onDisk(directory, () => writeFileSync(file, `${drawn}\n`, { mode: 0o600 }))
+  return drawn
+}
+
+function onDisk<Result>(directory: string, act: () => Result): Result {
+  try {
+    return act()
+  } catch (cause) {
+    const message = `${cannotKeep(directory)}: ${messageOf(cause)}. Give another --data`
+    throw new FatalError(exitCodes.ioError, message, { cause })
+  }
+}
+
+function cannotKeep(directory: string): string {
+  return `Cannot keep the data in ${directory}`
 }
 
 function isHarmless(name: string): boolean {

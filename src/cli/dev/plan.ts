@@ -1,12 +1,11 @@
 // Decides the ports, directories and settings of the nodes of `dev`, and of the copies of the application.
 
-import { randomBytes } from 'node:crypto'
 import { join, resolve } from 'node:path'
 import { exitCodes, FatalError } from '../../server/base/errors.ts'
-import { findAppSecret } from '../../server/config/app-secret.ts'
 import { usageError } from '../failure.ts'
 import { keptPeerPorts } from './kept-data.ts'
 import { freePorts, listenError } from './ports.ts'
+import { chooseSecret, type DevSecret } from './secret.ts'
 
 export interface DevOptions {
   readonly nodes: number
@@ -33,13 +32,18 @@ export interface PlannedNode {
   readonly application: { readonly name: string; readonly variables: Readonly<Record<string, string>> } | null
 }
 
+export interface Plan {
+  readonly places: readonly PlannedNode[]
+  readonly secret: DevSecret | null
+}
+
 const host = '127.0.0.1'
 const usualAppPort = 3000
 /** The default of `start()` in raft-sidecar/machine. */
 const usualHooksPort = 8080
 const lastPort = 65_535
 
-export async function planPlaces(options: DevOptions, hasProgram: boolean, temporary: string): Promise<PlannedNode[]> {
+export async function planCluster(options: DevOptions, hasProgram: boolean, temporary: string): Promise<Plan> {
   const { nodes, port, data, hooks, webhook, probe } = options
   if (probe && webhook === undefined) throw usageError('Cannot use --probe without a listener: add --webhook')
   const sharedUrl = webhook === undefined || webhook.startsWith('/') ? null : webhook
@@ -53,13 +57,10 @@ export async function planPlaces(options: DevOptions, hasProgram: boolean, tempo
   const hooksPorts = hooks === true && hasProgram ? await freePorts(nodes) : appPorts
   const peerPorts = data === undefined ? await freePorts(nodes) : await keptPeerPorts(resolve(data), nodes)
   const members = peerPorts.map((peerPort, at) => `n${at + 1}=${host}:${peerPort}`).join(',')
-  // It replaces the secret of a real installation, with which a copy would refuse these nodes.
-  const drawn = (hooks ?? webhook) !== undefined && hasProgram ? `whsec_${randomBytes(24).toString('base64')}` : null
-  // A shared function often runs elsewhere, where `dev` cannot give it a secret.
-  const appSecret = (sharedUrl && findAppSecret(undefined)) || drawn
-  const secret = appSecret === null ? {} : { APP_SECRET: appSecret }
+  const secret = chooseSecret(options, hasProgram)
+  const signing = secret && { APP_SECRET: secret.value }
   const urlOf = (apiPort: number) => `http://${host}:${apiPort}`
-  return apiPorts.map((apiPort, at) => {
+  const places = apiPorts.map((apiPort, at) => {
     const id = `n${at + 1}`
     const url = urlOf(apiPort)
     const appUrl = `http://${host}:${appPorts[at]}`
@@ -79,7 +80,7 @@ export async function planPlaces(options: DevOptions, hasProgram: boolean, tempo
       ...(hooksUrl && { APP_URL: hooksUrl }),
       ...(webhook && { APP_WEBHOOK_URL: sharedUrl ?? `${appUrl}${webhook}` }),
       ...(probe && { APP_WEBHOOK_PROBE: 'true' }),
-      ...secret,
+      ...signing,
     }
     // Python would hold back what it prints to a pipe.
     const variables = {
@@ -89,10 +90,11 @@ export async function planPlaces(options: DevOptions, hasProgram: boolean, tempo
       PYTHONUNBUFFERED: '1',
       // The empty value replaces that of a real installation.
       RAFT_APP_URL: hooksUrl ?? '',
-      ...secret,
+      ...signing,
     }
     return { id, url, settings, application: at < appPorts.length ? { name: `app${at + 1}`, variables } : null }
   })
+  return { places, secret }
 }
 
 /** The program behind a shared URL runs once, by default on the port of that URL. */

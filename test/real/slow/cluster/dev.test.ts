@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { createServer as createHttpServer } from 'node:http'
 import { createServer } from 'node:net'
@@ -13,6 +13,7 @@ import { project, sidecarProgram } from '../../../../scripts/build/compile.ts'
 import { freePorts } from '../../../../scripts/harness/ports.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { listenError } from '../../../../src/cli/dev/ports.ts'
+import { createHooks } from '../../../../src/js/client/hooks.ts'
 import { createListener } from '../../../../src/js/listener/listener.ts'
 import { openDesk } from './dev-desk.ts'
 
@@ -221,11 +222,35 @@ test('a listener at a URL needs no program, and gets commands that its own APP_S
   const [port] = await freePorts(1)
   await once(server.listen(port, '127.0.0.1'), 'listening')
   const run = desk.start([...dev, '--webhook', `http://127.0.0.1:${port}`], { APP_SECRET })
-  const [, url] = await run.printed(/The dashboard is at (\S+)\n/)
+  const [greeting = '', url] = await run.printed(/The dashboard is at (\S+)\n.*Ctrl-C/s)
+  assert.doesNotMatch(greeting, /whsec_/)
   const client = desk.clientAt(url)
   await client.barrier({ wait: 'delivered', timeoutMs: 60_000 })
   await client.propose('hello', { wait: 'delivered', timeoutMs: 60_000 })
   assert.deepEqual([heard, requests], [['hello'], 1])
+})
+
+test('without a program, dev draws a secret, shows how to export it, and keeps it in --data for the user alone', async (t) => {
+  const desk = await openDesk(t)
+  const [port] = await freePorts(1)
+  const args = [...dev, '--hooks', '/raft', '--app-port', `${port}`]
+  const first = desk.start([...args, '--data', 'kept'], { HOME: desk.directory })
+  const [, secret = ''] = await first.printed(/run: export APP_SECRET=(whsec_\S+)\n/)
+  first.child.kill('SIGTERM')
+  await first.ended
+  assert.equal(statSync(join(desk.directory, 'kept/app-secret')).mode & 0o777, 0o600)
+  assert.deepEqual(readdirSync(desk.directory).sort(), ['kept', 'node_modules'])
+
+  const hooks = createHooks({ secret, apply: (command) => command })
+  t.after(() => hooks.close())
+  await hooks.listen(port)
+  const second = JSON.parse((await desk.start([...args, '--data', 'kept', '--json']).printed(/.*\n/))[0])
+  assert.equal(second.secret, secret)
+  assert.equal((await desk.clientAt(second.url).propose('signed', { timeoutMs: 60_000 })).result, 'signed')
+
+  const withoutData = JSON.parse((await desk.start([...args, '--json']).printed(/.*\n/))[0])
+  assert.match(withoutData.secret, /^whsec_/)
+  assert.notEqual(withoutData.secret, secret)
 })
 
 test('dev ends with the exit code of its application, after its last line', async (t) => {
