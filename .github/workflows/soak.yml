@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [soak-tests, soak-random, soak-faults, soak-bugs, soak-seeds]
+        stage: [soak-tests, soak-newest, soak-random, soak-faults, soak-bugs, soak-seeds]
     uses: ./.github/workflows/stage.yml
     with:
       stage: ${{ matrix.stage }}

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testSeed } from '../../../scripts/harness/test-seed.ts'
+import { orInSoak } from '../../tools/variants.ts'
 import { testBugs } from '../bugs/single-tests.ts'
 import { hunt } from '../driver/hunt.ts'
 import { assertRepeated, runKept } from '../kit.ts'
@@ -16,7 +17,7 @@ const without = ['small', 'whole-stack', 'worst-day', 'erasures', 'lost-files'] 
 /** Seeds that run twice, in any process and after any other seeds. The last one has sessions. */
 const repeated = [41, 87, 364]
 /** The first one is a fleet without sessions, which would take twice as long. */
-const drawn = Array.from({ length: 8 }, (_, at) => fleetSeedStep * (101 + 2 * testSeed) + at)
+const drawn = Array.from({ length: orInSoak(3, 8) }, (_, at) => fleetSeedStep * (101 + 2 * testSeed) + at)
 
 // All histories run in one call, because a process needs seconds before it runs them at full speed.
 const histories = runKept([...repeated, ...drawn, ...repeated.toReversed()], { without })

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testSeed } from '../../../scripts/harness/test-seed.ts'
+import { orInSoak } from '../../tools/variants.ts'
 import { testBugs } from '../bugs/single-tests.ts'
 import { hunt } from '../driver/hunt.ts'
 import { chooseSeeds } from '../driver/selections.ts'
@@ -15,14 +16,14 @@ const closesConnections = 105_518_402
 const withReceiver = (wanted: string) =>
   candidates.find((seed) => seed !== closesConnections && drawPlan(seed).receiver === wanted) as number
 const repeated = [closesConnections, ...receivers.map(withReceiver)]
-const others = candidates.filter((seed) => !repeated.includes(seed)).slice(0, 10)
+const others = candidates.filter((seed) => !repeated.includes(seed)).slice(0, orInSoak(2, 10))
 const histories = runKept([...repeated, ...others, ...repeated.toReversed()])
 
 test('whole-stack histories keep every invariant', async () => {
   const reports = await histories
   const committed = reports.reduce((sum, report) => sum + report.committed, 0)
-  assert.equal(reports.length, 20)
-  assert.ok(committed > 20 * 50, `20 histories committed only ${committed} entries`)
+  assert.equal(reports.length, orInSoak(12, 20))
+  assert.ok(committed > reports.length * 50, `${reports.length} histories committed only ${committed} entries`)
 })
 
 test('a whole-stack seed gives the same history, in any process and after any other seeds', async () => {

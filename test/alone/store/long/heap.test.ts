@@ -20,6 +20,7 @@ import type { Store } from '../../../../src/server/store/store.ts'
 import { encodeLines } from '../../../../src/server/store/transaction-lines.ts'
 import { DrivenStore } from '../../../tools/store/driven-store.ts'
 import { setOf, storeFrom, textOf } from '../../../tools/store/store-kit.ts'
+import { orInSoak } from '../../../tools/variants.ts'
 
 setFlagsFromString('--expose-gc')
 // Otherwise unused code would leave the heap together with the store.
@@ -412,14 +413,14 @@ async function heapPerByte(held: Store[]): Promise<number> {
   return (withStore - usedHeap()) / sizeBytes
 }
 
-/** These rows are nearly all overhead, so the alphabet with the most memory for each counted byte is enough. */
+/** These rows are nearly all overhead. So, as in CI, the alphabet with the most memory per counted byte is enough. */
 const hasLittleText =
   /^(small|running|results|keys with|short values|kept data|groups|stopping|unique|parents|children|links|schedules)|^jobs (that|at|with hundreds|whose|of)/
 
 for (const what of Object.keys(rows) as (keyof typeof rows)[]) {
   test(`${what} take no more heap than the stated factor allows`, async (t) => {
     for (const [name, alphabet] of Object.entries(alphabets)) {
-      if (hasLittleText.test(what) && !name.includes('apostrophe')) continue
+      if (orInSoak(true, hasLittleText.test(what)) && !name.includes('apostrophe')) continue
       const held = [filled(what, alphabet)]
       const loaded = [await storeFrom(await textOf(held[0] as Store), held[0]?.appliedIndex ?? 0)]
       const factors = [await heapPerByte(held), await heapPerByte(loaded)]

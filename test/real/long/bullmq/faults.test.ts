@@ -11,6 +11,7 @@ import { Actor } from '../../../tools/cluster/scenarios/actor.ts'
 import { bullMqUnderKills, runningBullMqJob } from '../../../tools/cluster/scenarios/bullmq.ts'
 import { killOwners } from '../../../tools/cluster/scenarios/sessions.ts'
 import { Stage } from '../../../tools/cluster/scenarios/stage.ts'
+import { orInSoak } from '../../../tools/variants.ts'
 
 let stage: Stage
 
@@ -68,7 +69,7 @@ test('a fail-over fails no job, and runs none twice', async (t) => {
 })
 
 // The node is alone, because other nodes would end its sessions if a busy machine needed 10 s for the restart.
-for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
+for (const signal of orInSoak<NodeJS.Signals[]>(['SIGKILL'], ['SIGTERM', 'SIGKILL'])) {
   test(`a restart of the sidecar after ${signal} fails no job, and runs none twice`, async (t) => {
     const cluster = await ClusterProcesses.start({ size: 1 })
     try {

@@ -9,6 +9,7 @@ import { until } from '../../../../scripts/harness/until.ts'
 import { deferred } from '../../../../src/js/client/calls/waiting.ts'
 import { type Client, createClient } from '../../../../src/js/client/client.ts'
 import { patient } from '../../../tools/cluster/scenarios/actor-messages.ts'
+import { orInSoak } from '../../../tools/variants.ts'
 
 interface Scene {
   readonly cluster: ClusterProcesses
@@ -73,7 +74,9 @@ function collect<Item>(items: AsyncIterable<Item>, pick: (item: Item) => unknown
 
 const aborted = (signal: AbortSignal) => until('the signal to abort', () => signal.aborted)
 
-for (const [name, fault] of Object.entries(faults)) {
+const { frozen: _, ...withoutFreeze } = faults
+
+for (const [name, fault] of Object.entries(orInSoak(withoutFreeze, faults))) {
   test(`calls take effect once and in order, and watches miss nothing, when the leader in use is ${name}`, async (t) => {
     const scene = await start(t, 'leader')
     const { client, rival, cluster, victim } = scene

@@ -10,6 +10,7 @@ import { whyNotAllProxies } from '../../../../scripts/harness/routed-cluster.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { type Machine, startRoutedMachines } from '../../../tools/cluster/machines.ts'
 import { post, Writers } from '../../../tools/cluster/writers.ts'
+import { orInSoak } from '../../../tools/variants.ts'
 
 test('no proxy fails a request in a planned change', { skip: whyNotAllProxies() }, async (t) => {
   const machines = await startRoutedMachines()
@@ -47,7 +48,7 @@ test('no proxy fails a request in a planned change', { skip: whyNotAllProxies() 
       })
     },
   }
-  for (const delayMs of [0, 300])
+  for (const delayMs of orInSoak([300], [0, 300]))
     for (const [what, change] of Object.entries(changes))
       await t.test(`${what} fails none when a check takes ${delayMs} ms`, async () => {
         machines.checkDelayMs = delayMs

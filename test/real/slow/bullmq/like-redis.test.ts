@@ -17,6 +17,7 @@ import {
 import type { Request } from '../../../tools/bullmq/programs/player.ts'
 import { scenarios } from '../../../tools/bullmq/scenarios/all.ts'
 import type { Transcript } from '../../../tools/bullmq/scenarios/scene.ts'
+import { orInSoak } from '../../../tools/variants.ts'
 
 interface Answer {
   readonly queue: string
@@ -50,6 +51,7 @@ async function play(version: Version, backend: Backend, request: Request): Promi
 
 for (const version of Object.keys(versions) as Version[]) {
   for (const [number, title] of Object.keys(scenarios).entries()) {
+    if (version === 'oldest' && number % orInSoak(5, 1) !== 0) continue
     test(`${title} (${version} BullMQ)`, { skip }, async () => {
       const request = { title, queue: `${version} ${number}` }
       const [onSidecar, onRedis] = await Promise.all([

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { orInSoak } from '../../../tools/variants.ts'
 import { hunt } from '../../driver/hunt.ts'
 import { plantedBug } from '../planted-bugs.ts'
 
@@ -29,7 +30,8 @@ const smoke = [
 ]
 
 describe('a planted bug is caught', { concurrency: 2 }, () => {
-  for (const name of smoke) {
+  const everyThird = smoke.filter((_, at) => at % 3 === 0)
+  for (const name of orInSoak(everyThird, smoke)) {
     test(name, async () => {
       const { report } = await hunt(plantedBug(name), 1, 300)
       assert.ok(report !== null, 'no history caught it')

@@ -2,12 +2,13 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { orInSoak } from '../../../../tools/variants.ts'
 import { Cluster } from '../cluster.ts'
 import { search, stepsAfter } from '../histories.ts'
 
 const length = Number(process.env.VERDICT_STEPS ?? 4)
 
-for (const hasLearner of [false, true]) {
+for (const hasLearner of orInSoak([true], [false, true])) {
   const members = hasLearner ? 'three voters and a learner' : 'three voters'
 
   test(`no advised repair overwrites a healthy state among ${members} with digests`, (context) => {

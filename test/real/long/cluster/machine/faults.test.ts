@@ -10,6 +10,7 @@ import { until } from '../../../../../scripts/harness/until.ts'
 import { command } from '../../../../tools/cluster/command.ts'
 import { patiently, Stage } from '../../../../tools/cluster/machine/stage.ts'
 import { Random } from '../../../../tools/random.ts'
+import { orInSoak } from '../../../../tools/variants.ts'
 import type { Order } from './shop.ts'
 import { Customers, Shops } from './shops.ts'
 
@@ -39,10 +40,11 @@ describe(`three instances of a machine (SEED=${seed})`, () => {
     await stage.close()
   })
 
-  it('do everything once through 20 kills of sidecars and applications under load', async (t) => {
+  const turns = orInSoak(8, 20)
+  it(`do everything once through ${turns} kills of sidecars and applications under load`, async (t) => {
     customers.start()
     for (const id of stage.ids) await customers.served(1, id)
-    for (let turn = 0; turn < 20; turn++) {
+    for (let turn = 0; turn < turns; turn++) {
       const [hitsLeader, anyNode, waitsForIt] = [random.chance(0.5), random.pick(stage.ids), random.chance(0.7)]
       const kills = random.pick([[killSidecar], [killShop], [killSidecar, killShop]])
       const id = hitsLeader ? (await stage.processes.leader()).id : anyNode

@@ -14,6 +14,7 @@ import { until } from '../../../../../scripts/harness/until.ts'
 import { newestVersion } from '../../../../../src/common/cluster-version.ts'
 import { command } from '../../../../tools/cluster/command.ts'
 import { startServer } from '../../../../tools/delivery/test-server.ts'
+import { orInSoak } from '../../../../tools/variants.ts'
 
 const commit = commitOfRelease('0.8.0')
 type Kind = 'hooks' | 'hooks without snapshots' | 'a listener'
@@ -257,7 +258,8 @@ test('release 0.9 and this one use the same backup directory', {
   await ofRelease('snapshot', backups, '--keep', '1')
   await cluster.kill('n1', 'SIGTERM')
   await restores('abcdeyz', () => succeed('restore', backups))
-  await t.test(asBefore, (t) => restoresAsBefore(t, release, false))
+  // Release 0.8 also saves no log, and has the same test.
+  if (orInSoak(false, true)) await t.test(asBefore, (t) => restoresAsBefore(t, release, false))
 })
 
 const commitOf10 = commitOfRelease('0.10.0')

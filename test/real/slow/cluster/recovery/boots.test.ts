@@ -8,11 +8,13 @@ import { pretendBoot } from '../../../../../scripts/harness/boot.ts'
 import { buildPreviousRelease, commitOfRelease } from '../../../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
+import type { ReleaseName } from '../../../../../scripts/release/list.ts'
 import { newestVersion } from '../../../../../src/common/cluster-version.ts'
 import { openSurvivor } from '../../../../../src/server/recovery/survivor.ts'
 import { nodeDisk } from '../../../../../src/server/storage/disk/node-disk.ts'
 import { command } from '../../../../tools/cluster/command.ts'
 import { missingOn, Workload } from '../../../../tools/cluster/workload.ts'
+import { orInSoak } from '../../../../tools/variants.ts'
 
 /** No wait ends by its timeout, and the logs are short, so that nodes also get snapshots. */
 const env = () => ({ BOOT_WAIT_MS: '3600000', SNAPSHOT_THRESHOLD: '10', MAX_LOG_ENTRIES: '2' })
@@ -37,7 +39,7 @@ test('with one machine dead, the boot of another stops the election until the fi
   await cluster.caughtUp(id)
 })
 
-for (const name of ['0.6.0', '0.7.0'] as const)
+for (const name of orInSoak<ReleaseName[]>(['0.6.0'], ['0.6.0', '0.7.0']))
   test(`a cluster with nodes of release ${name} survives boots, and its nodes can return to that release`, {
     skip: commitOfRelease(name) === '' && `needs release ${name} in the history`,
   }, async (t) => {

@@ -10,6 +10,7 @@ import { promisify } from 'node:util'
 import { project, sidecarProgram } from '../../../../../scripts/build/compile.ts'
 import { raceFlags, whyNoGo } from '../../../../tools/apps/service-process.ts'
 import { temporaryDirectory } from '../../../../tools/apps/temporary-directory.ts'
+import { orInSoak } from '../../../../tools/variants.ts'
 
 const run = promisify(execFile)
 const modules = [
@@ -31,7 +32,7 @@ test('go vet finds nothing', { skip: whyNoGo() }, async () => {
   for (const module of modules) await run('go', ['vet', './...'], { cwd: join(project, module) })
 })
 
-for (const GOOS of ['darwin', 'windows'])
+for (const GOOS of orInSoak(['windows'], ['darwin', 'windows']))
   test(`go vet finds nothing in the client for ${GOOS}`, { skip: whyNoGo() }, async () => {
     await run('go', ['vet', './...'], { cwd: join(project, 'src/go'), env: { ...process.env, GOOS, CGO_ENABLED: '0' } })
   })

@@ -12,6 +12,7 @@ import { writeWheel } from '../../../../../scripts/package/clients.ts'
 import { version } from '../../../../../src/common/package.ts'
 import { whyNoPython } from '../../../../tools/apps/service-process.ts'
 import { temporaryDirectory } from '../../../../tools/apps/temporary-directory.ts'
+import { orInSoak } from '../../../../tools/variants.ts'
 
 const source = join(project, 'src/python')
 const whyNo = (tool: string) => spawnSync(tool, ['--version']).status !== 0 && `needs ${tool}`
@@ -122,7 +123,7 @@ describe('the package for Python', { skip: whyNoPython() }, () => {
     await run(source, 'mypy', '--strict', '--cache-dir', join(compiledDirectory, 'mypy'), 'raft_sidecar', program)
   })
 
-  for (const platform of ['darwin', 'win32'])
+  for (const platform of orInSoak(['win32'], ['darwin', 'win32']))
     it(`uses nothing that Python lacks on ${platform}`, { skip: whyNo('mypy') }, async () => {
       const cache = join(compiledDirectory, `mypy-${platform}`)
       await run(source, 'mypy', '--strict', '--platform', platform, '--cache-dir', cache, 'raft_sidecar')

@@ -1,0 +1,2 @@
+import '../../../tools/all-variants.ts'
+import '../../long/cluster/machine/faults.test.ts'
