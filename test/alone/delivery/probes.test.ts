@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ListenerRequest } from '../../../src/server/delivery/listener/listener.ts'
+import type { ListenerRequest } from '../../../src/server/delivery/listener/parts.ts'
 import { someUnixMs } from '../../tools/delivery/fixtures.ts'
 import { entry } from '../../tools/entries.ts'
 import { command, FakeGate } from './kit.ts'

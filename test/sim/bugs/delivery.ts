@@ -99,8 +99,8 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'listener not told of a gap',
-      'server/delivery/listener/listener.ts',
-      'isMissed: missed === 1',
+      'server/delivery/listener/sender.ts',
+      'isMissed: place.now.missed === 1',
       'isMissed: false',
     ),
     directed: 'test/sim/slow/listeners.test.ts: a nearly full disk frees the log',

@@ -3,6 +3,8 @@
 import { bug, type PlantedBug } from './bug.ts'
 
 const listener = 'server/delivery/listener/listener.ts'
+const parts = 'server/delivery/listener/parts.ts'
+const sender = 'server/delivery/listener/sender.ts'
 const named = 'server/delivery/listener/named-position.ts'
 
 function inScene(title: string, planted: PlantedBug): PlantedBug {
@@ -30,13 +32,13 @@ export const listenerBugs: readonly PlantedBug[] = [
   ),
   bug(
     'overruled redelivery reported as taken',
-    listener,
+    sender,
     "{ outcome: 'overruled', position: outcome.position }",
     "{ outcome: 'taken' }",
   ),
   bug(
     'skip overlooks what a listener has taken',
-    listener,
+    sender,
     "takenIndex) return 'applied'",
     "takenIndex) return 'waiting'",
   ),
@@ -56,36 +58,36 @@ export const listenerBugs: readonly PlantedBug[] = [
     ...bug(
       'probe races with a batch',
       listener,
-      'return this.#probe(source, this.#probes)',
-      `(this as any).probing ??= this.#probe(source, this.#probes).then(() => { (this as any).probing = null; this.#sleeper.wake() })
-    if (probeInMs === 0) return this.#sleeper.sleep()`,
+      'return this.#sender.probe(source, probes)',
+      `(this as any).probing ??= this.#sender.probe(source, probes).then(() => { (this as any).probing = null; sleeper.wake() })
+    if (probeInMs === 0) return sleeper.sleep()`,
     ),
     failsWith: /^a probe never overlaps a batch/,
   },
   bug(
     'probe sent before the commands',
     listener,
-    'else if (index >= this.#commitIndex) await',
-    `else if (reason === null && this.#probes?.dueInMs(false) === 0) await this.#probe(source, this.#probes)
-      else if (index >= this.#commitIndex) await`,
+    'else if (index >= tracker.commitIndex) await',
+    `else if (reason === null && this.#parts.probes?.dueInMs(false) === 0) await this.#sender.probe(source, this.#parts.probes)
+      else if (index >= tracker.commitIndex) await`,
   ),
-  bug('probe sent without the setting', listener, 'options.probes ? new Probes', 'true ? new Probes'),
-  bug('probe sent to an idle listener', listener, 'isRegular: options.gate !== null', 'isRegular: true'),
-  bug('probe not repeated with a health check', listener, 'isRegular: options.gate !== null', 'isRegular: false'),
+  bug('probe sent without the setting', parts, 'options.probes ? new Probes', 'true ? new Probes'),
+  bug('probe sent to an idle listener', parts, 'isRegular: options.gate !== null', 'isRegular: true'),
+  bug('probe not repeated with a health check', parts, 'isRegular: options.gate !== null', 'isRegular: false'),
   bug('probe not sent after a barrier', 'server/node/reads/reads.ts', 'listener.probeSoon()', ''),
-  bug('probe confirms any position', listener, "answer.type === 'acknowledged' || (await", 'true || (await'),
+  bug('probe confirms any position', sender, "answer.type === 'acknowledged' || (await", 'true || (await'),
   inScene(
     'a dump that is loaded while the answer to a probe',
     bug(
       'probe counts from its answer',
-      listener,
+      sender,
       "probes.confirmed(sentMs, 'probe')",
-      "probes.confirmed(this.#options.clock.monotonicMs(), 'probe')",
+      "probes.confirmed(clock.monotonicMs(), 'probe')",
     ),
   ),
   inScene(
     'a command in a gap counts as delivered only',
-    bug('open gap counts as delivered', listener, '(missed === 1 && !this.#isEmptyInPlace) || ', ''),
+    bug('open gap counts as delivered', listener, 'return hasGap || ', 'return '),
   ),
   inScene(
     'a command that other listeners have taken',
@@ -101,6 +103,11 @@ export const listenerBugs: readonly PlantedBug[] = [
   ),
   inScene(
     'a fork that replaces the last delivery',
-    bug('place trusted beyond the saved commit', listener, 'if (index <= known) return', 'if (true) return'),
+    bug(
+      'place trusted beyond the saved commit',
+      'server/delivery/listener/tracker.ts',
+      'if (index <= known) return',
+      'if (true) return',
+    ),
   ),
 ].map((each) => ({ ...each, needsListeners: true }))

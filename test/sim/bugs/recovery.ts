@@ -133,9 +133,9 @@ export const recoveryBugs: readonly PlantedBug[] = [
     bug('going back keeps only the commands after the snapshot', recover, 'from: log.baseIndex', 'from: start.index'),
     bug(
       'going back hides kept commands from a listener',
-      'server/delivery/listener/listener.ts',
-      'kept.read(this.#place.now.index + 1,',
-      'kept.read(this.#place.now.index + 2,',
+      'server/delivery/listener/gaps.ts',
+      'kept.read(place.now.index + 1,',
+      'kept.read(place.now.index + 2,',
     ),
     bug(
       'going back hides kept commands from machines that join',
@@ -211,7 +211,7 @@ export const recoveryBugs: readonly PlantedBug[] = [
     'a listener without a timestamp continues in the unsure end',
     bug(
       'going back refuses its own delivery after a crash',
-      'server/delivery/listener/listener.ts',
+      'server/delivery/listener/gaps.ts',
       'if (unsureAt === 0) await',
       'if (false) await',
     ),

@@ -2,7 +2,7 @@
 // without `missed` or without a cause. The reference is the history of the sending node, which exists after a fork too.
 
 import { since } from '../../../src/common/cluster-version.ts'
-import type { ListenerRequest } from '../../../src/server/delivery/listener/listener.ts'
+import type { ListenerRequest } from '../../../src/server/delivery/listener/parts.ts'
 import type { DeliveredBarrier } from '../../../src/server/node/contract.ts'
 import { type Entry, isCommand } from '../../../src/server/raft/entry.ts'
 import type { Member, Surroundings } from '../member.ts'

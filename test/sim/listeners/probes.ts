@@ -1,11 +1,7 @@
 // Connects the production delivery to a simulated listener, with or without probes, and checks when a probe is sent.
 
-import {
-  ListenerDelivery,
-  type ListenerHook,
-  type ListenerOptions,
-  type ListenerRequest,
-} from '../../../src/server/delivery/listener/listener.ts'
+import { ListenerDelivery } from '../../../src/server/delivery/listener/listener.ts'
+import type { ListenerHook, ListenerOptions, ListenerRequest } from '../../../src/server/delivery/listener/parts.ts'
 import { Random } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 import { SimHealthCheck } from './health.ts'

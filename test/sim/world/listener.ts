@@ -2,7 +2,7 @@
 // listeners/inbox.ts checks the requests that it gets.
 
 import type { ListenerOutcome } from '../../../src/server/delivery/http/answers.ts'
-import type { ListenerRequest } from '../../../src/server/delivery/listener/listener.ts'
+import type { ListenerRequest } from '../../../src/server/delivery/listener/parts.ts'
 import type { Entry } from '../../../src/server/raft/entry.ts'
 import { Database } from '../listeners/database.ts'
 import { Inbox, isMarked } from '../listeners/inbox.ts'

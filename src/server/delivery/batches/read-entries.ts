@@ -4,23 +4,24 @@ import { FatalError, messageOf } from '../../base/errors.ts'
 import type { DeliverySource } from '../../node/ports.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { type FailedAttempt, failed } from '../shared/obstacle.ts'
+import type { Batches } from './batches.ts'
 
 export interface BatchLimits {
   readonly maxBatchCommands: number
   readonly maxBatchBytes: number
 }
 
-/** The list is empty when the log now begins after the wanted entries. Throws FatalError when the log is damaged. */
-export async function readEntries(
+/** Adds nothing when the log now begins after the wanted entries. Throws FatalError when the log is damaged. */
+export async function readInto(
+  { batches, maxBatchCommands, maxBatchBytes }: BatchLimits & { readonly batches: Batches },
   source: Pick<DeliverySource, 'read' | 'firstIndex'>,
   { after, commitIndex }: { readonly after: number; readonly commitIndex: number },
-  limits: BatchLimits,
-): Promise<{ readonly type: 'read'; readonly entries: readonly Entry[] } | FailedAttempt> {
+): Promise<FailedAttempt | null> {
   const from = after + 1
-  const through = Math.min(commitIndex, after + limits.maxBatchCommands)
+  const through = Math.min(commitIndex, after + maxBatchCommands)
   let entries: readonly Entry[]
   try {
-    entries = await source.read(from, through, limits.maxBatchBytes)
+    entries = await source.read(from, through, maxBatchBytes)
   } catch (error) {
     if (error instanceof FatalError) throw error
     return failed('unreadable', `Cannot read the log from ${from} on: ${messageOf(error)}`)
@@ -30,5 +31,6 @@ export async function readEntries(
   const [first, last] = [entries[0]?.index ?? from, entries.at(-1)?.index ?? after]
   if (first !== from || last !== after + entries.length || last > through)
     throw new Error(`Reading the entries ${from} to ${through} gave ${first} to ${last}`)
-  return { type: 'read', entries }
+  batches.add(entries)
+  return null
 }

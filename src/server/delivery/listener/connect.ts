@@ -8,8 +8,9 @@ import { BatchPoster } from '../http/batch-poster.ts'
 import { HealthCheck } from '../http/health.ts'
 import { HookClient } from '../http/hook-client.ts'
 import { WebhookSigner } from '../http/webhook-signature.ts'
-import { ListenerDelivery, type ListenerHook, type ListenerOptions } from './listener.ts'
+import { ListenerDelivery } from './listener.ts'
 import { OddAnswers } from './odd-answers.ts'
+import type { ListenerHook, ListenerOptions } from './parts.ts'
 
 interface ConnectOptions extends Omit<ListenerOptions, 'hook' | 'gate'> {
   /** APP_WEBHOOK_URL */

@@ -58,7 +58,8 @@ export class Obstacle {
   readonly #options: ObstacleOptions
   #sentence: string | null = null
   #failures = 0
-  #cancelTimer: () => void = () => {}
+  /** The pause before a retry. After `closed`, no retry is scheduled. */
+  #pause: { readonly cancel: () => void } | 'none' | 'closed' = 'none'
 
   constructor(options: ObstacleOptions) {
     this.#options = options
@@ -66,6 +67,14 @@ export class Obstacle {
 
   get sentence(): string | null {
     return this.#sentence
+  }
+
+  get isPaused(): boolean {
+    return typeof this.#pause === 'object'
+  }
+
+  get isClosed(): boolean {
+    return this.#pause === 'closed'
   }
 
   meet(kind: ObstacleKind, sentence: string): void {
@@ -88,11 +97,23 @@ export class Obstacle {
   /** Runs the next attempt after `afterMs`. With null, the backoff decides. */
   retry(afterMs: number | null, run: () => void): void {
     this.stopTimer()
-    this.#cancelTimer = this.#options.clock.after(afterMs ?? this.#backoffMs(), run)
+    if (this.isClosed) return
+    const cancel = this.#options.clock.after(afterMs ?? this.#backoffMs(), () => {
+      this.#pause = 'none'
+      run()
+    })
+    this.#pause = { cancel }
   }
 
   stopTimer(): void {
-    this.#cancelTimer()
+    if (typeof this.#pause !== 'object') return
+    this.#pause.cancel()
+    this.#pause = 'none'
+  }
+
+  close(): void {
+    this.stopTimer()
+    this.#pause = 'closed'
   }
 
   /** Next delay, with full jitter. Otherwise many nodes would return to a shared service at the same time. */

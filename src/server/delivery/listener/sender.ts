@@ -1,0 +1,110 @@
+// Sends one batch or one probe to the listener, and acts on its answer.
+
+import type { DeliveryOutcome, ListenerEvents, ListenerProgress, ListenerSource } from '../../node/ports.ts'
+import { type Batch, rangeOf } from '../batches/batches.ts'
+import { attemptOf } from '../batches/requests.ts'
+import type { Exchange, HookFailure } from '../hooks.ts'
+import { type ListenerOutcome, refusedInPlace } from '../http/answers.ts'
+import { probeAfter } from '../http/apply-request.ts'
+import type { FailedAttempt } from '../shared/obstacle.ts'
+import { type ListenerParts, maxBackoffMs } from './parts.ts'
+import { maxIndex } from './place.ts'
+import type { Probes } from './probes.ts'
+
+const maxRetryAfterMs = 30_000
+/** Pause before the next probe, if the listener is at a command whose commit this node will learn in a moment. */
+const aheadRetryMs = 100
+
+export class Sender {
+  lastAnswer: ListenerProgress['lastAnswer'] = null
+  /** Whether the last request got no connection. */
+  isDown = false
+  readonly #parts: ListenerParts
+
+  constructor(parts: ListenerParts) {
+    this.#parts = parts
+  }
+
+  /** Sends a batch, and then advances, pauses, or moves to the position in a 409. */
+  async post(batch: Batch, source: ListenerSource, events: ListenerEvents): Promise<void> {
+    const { clock, place, batches, tracker, probes, redelivery } = this.#parts
+    const { position: after, missed } = place.now
+    const sentMs = clock.monotonicMs()
+    const answer = await this.#send(batch, after)
+    const durationMs = clock.monotonicMs() - sentMs
+    const record = (outcome: DeliveryOutcome, error: string | null) =>
+      events.answered(attemptOf(batch, answer, { after, missed: missed === 1, outcome, durationMs, error }))
+    batches.answered(batch, answer.load ?? 0)
+    const outcome = answer.type === 'elsewhere' && answer.position === after ? refusedInPlace(after) : answer
+    if (outcome.type === 'acknowledged') {
+      tracker.advance(batch)
+      probes?.confirmed(sentMs, 'batch')
+      redelivery.report({ outcome: 'taken' })
+      record('applied', null)
+    } else if (outcome.type === 'failed') {
+      this.#fail(batch, outcome)
+      record('failed', outcome.reason)
+    } else {
+      const refusal = await tracker.follow(source, outcome)
+      if (refusal === null) probes?.confirmed(sentMs, 'batch')
+      if (refusal === null) redelivery.report({ outcome: 'overruled', position: outcome.position })
+      else this.pause(refusal)
+      record(refusal === null || refusal.kind === 'ahead' ? 'elsewhere' : 'failed', refusal?.reason ?? null)
+    }
+  }
+
+  /** Asks the listener for its position. The delivery loop waits for the answer, so no batch races with a probe. */
+  async probe(source: ListenerSource, probes: Probes): Promise<void> {
+    const { clock, tracker, obstacle } = this.#parts
+    const sentMs = clock.monotonicMs()
+    const answer = await this.#send(null, probeAfter)
+    if (obstacle.isClosed) return
+    if (answer.type === 'failed') {
+      probes.failed(answer, Math.min(Math.max(answer.retryAfterMs ?? 0, maxBackoffMs), maxRetryAfterMs))
+      // An earlier refusal of the position may be outdated, because the listener is stopped to replace its database.
+      if (tracker.isAstray) obstacle.meet(answer.kind, answer.reason)
+      return
+    }
+    const isExpected = answer.type === 'acknowledged' || (await tracker.isExpected(source, answer))
+    const refusal = isExpected ? null : await tracker.follow(source, answer)
+    if (refusal !== null) {
+      probes.rejected(refusal.kind === 'ahead' ? aheadRetryMs : maxBackoffMs)
+      return obstacle.meet(refusal.kind, refusal.reason)
+    }
+    if (isExpected) tracker.settle(answer.type === 'elsewhere')
+    probes.confirmed(sentMs, 'probe')
+    obstacle.overcome()
+  }
+
+  /** Pauses delivery after a failure, reports the reason, and schedules a retry. */
+  pause({ kind, reason, retryAfterMs }: FailedAttempt): void {
+    const { obstacle, redelivery, sleeper } = this.#parts
+    if (obstacle.isClosed) return
+    redelivery.report({ outcome: 'failing', reason })
+    obstacle.meet(kind, reason)
+    obstacle.retry(retryAfterMs && Math.min(retryAfterMs, maxRetryAfterMs), () => sleeper.wake())
+  }
+
+  /** Posts a batch, or with null a probe, and records the answer for the status. */
+  async #send(batch: Batch | null, after: number): Promise<ListenerOutcome & Exchange> {
+    const { clock, hook, place, probes, requests, tracker } = this.#parts
+    probes?.sending()
+    const request = hook.post({ after, isMissed: place.now.missed === 1, commands: batch?.commands ?? [] })
+    const answer = await requests.answerTo(batch, request)
+    if (answer.http) this.lastAnswer = { status: answer.http.status, atMs: clock.monotonicMs() }
+    this.isDown = answer.type === 'failed' && answer.cause === 'refused'
+    if (answer.type === 'elsewhere') tracker.note({ type: 'names', position: Math.min(answer.position, maxIndex) })
+    return answer
+  }
+
+  /** Records a failed batch and pauses delivery. If the answer was lost, notes that the listener may have the batch. */
+  #fail(batch: Batch, failure: HookFailure & Exchange): void {
+    const { place, batches } = this.#parts
+    const isAnswerLost = failure.cause === 'timeout' || (failure.http === null && failure.cause !== 'refused')
+    if (isAnswerLost) place.doubt(rangeOf(batch).last)
+    // A listener that has refused every request so far is more likely set up wrongly than stopped by one command.
+    const isGeneral = failure.http?.status === 400 && place.takenIndex === 0
+    batches.fail(batch, isGeneral ? { ...failure, cause: 'general' } : failure)
+    this.pause(failure)
+  }
+}
