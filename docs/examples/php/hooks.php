@@ -27,11 +27,13 @@ function digest(SQLite3 $db): string {
     return hash_final($hash);
 }
 
-function is_signed(string $content): bool {
+function is_signed(string $name, string $content): bool {
     // A node has two secrets during a rotation.
     if (!preg_match_all('~whsec_([A-Za-z0-9+/]{32,}=*)~', getenv('APP_SECRET'), $secrets))
         respond(500, ['error' => 'set APP_SECRET in the pool of the hooks']);
     $id = $_SERVER['HTTP_WEBHOOK_ID'] ?? '';
+    // Several hooks sign the same content, so only the id tells them apart. A batch is identified by its body.
+    if ($name !== 'apply' && !str_ends_with(rtrim($id, '-0123456789'), "-$name")) return false;
     $time = $_SERVER['HTTP_WEBHOOK_TIMESTAMP'] ?? '';
     foreach ($secrets[1] as $secret) {
         $wanted = 'v1,' . base64_encode(hash_hmac('sha256', "$id.$time.$content", base64_decode($secret), true));
@@ -45,12 +47,14 @@ function is_signed(string $content): bool {
 function decode(string $json): array {
     $escapes = '/\\\\(?:\\\\|ud[89ab]..\\\\ud[c-f]..|(ud[89a-f]..))/i'; // a backslash, a whole pair, or a half
     $json = preg_replace_callback($escapes, fn ($found) => isset($found[1]) ? '\ufffd' : $found[0], $json);
-    return json_decode($json, true, flags: JSON_THROW_ON_ERROR);
+    // An integer from 2^63 becomes a string, because a float would lose digits.
+    return json_decode($json, true, flags: JSON_THROW_ON_ERROR | JSON_BIGINT_AS_STRING);
 }
 
 $hook = "$_SERVER[REQUEST_METHOD] $_SERVER[DOCUMENT_URI]";
-$content = $hook === 'PUT /raft/snapshot' ? $_SERVER['HTTP_RAFT_POSITION'] ?? '' : file_get_contents('php://input');
-if (!is_signed($content)) respond(401, ['error' => 'the signature does not match APP_SECRET']);
+$name = $hook === 'PUT /raft/snapshot' ? 'restore' : basename($hook);
+$content = $name === 'restore' ? $_SERVER['HTTP_RAFT_POSITION'] ?? '' : file_get_contents('php://input');
+if (!is_signed($name, $content)) respond(401, ['error' => 'the signature does not match APP_SECRET and this hook']);
 
 $db = open_database();
 $db->exec('
@@ -69,7 +73,7 @@ function require_version(int $version): void {
 switch ($hook) {
     case 'POST /raft/apply':
         ['after' => $after, 'commands' => $commands] = decode($content);
-        $last = end($commands)['index'];
+        $last = $commands === [] ? $after : end($commands)['index'];
         if (!is_int($last)) respond(400, ['error' => 'this is not a batch']);
         foreach ($commands as $entry) require_version($entry['version'] ?? 1);
         // After a timeout, the node repeats a batch that another worker may still be applying. So take the write lock

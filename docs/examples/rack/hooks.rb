@@ -9,7 +9,7 @@ require 'rack'
 
 module Webhook
   # A node has two secrets during a rotation.
-  KEYS = ENV.fetch('APP_SECRET').scan(%r{(?<=whsec_)[A-Za-z0-9+/]{32,}=*}).map { |secret| secret.unpack1('m') }
+  KEYS = ENV.fetch('APP_SECRET', '').scan(%r{(?<=whsec_)[A-Za-z0-9+/]{32,}=*}).map { |secret| secret.unpack1('m') }
   abort 'Set APP_SECRET to the secret of the node.' if KEYS.empty?
   # An escaped backslash, a whole emoji, or half of one.
   ESCAPES = /\\(?:\\|ud[89ab]\h\h\\ud[c-f]\h\h|(ud[89a-f]\h\h))/i
@@ -20,6 +20,9 @@ module Webhook
     wanted.product(signatures.split).any? { |pair| Rack::Utils.secure_compare(*pair) } &&
       (Time.now.to_i - time.to_i).abs <= 300
   end
+
+  # Several hooks sign the same content, so only the id tells them apart. A batch is identified by its body.
+  def self.meant_for?(env, name) = name == 'apply' || env['HTTP_WEBHOOK_ID'].sub(/(-\d+)+\z/, '').end_with?("-#{name}")
 
   # Ruby refuses half an emoji and deep nesting, although both are valid JSON. Half an emoji becomes U+FFFD here.
   def self.decode(json)
@@ -42,15 +45,22 @@ class Hooks
     @lock = Mutex.new
     @notes = []
     @position = 0 # the index of the last applied command
+    @pid = Process.pid
   end
 
-  def notes = @lock.synchronize { @notes.dup }
+  def notes
+    raise 'A forked worker has a stale copy of the state. Start Puma with --workers 0.' if Process.pid != @pid
+
+    @lock.synchronize { @notes.dup }
+  end
 
   def call(env)
     hook = "#{env['REQUEST_METHOD']} #{env['PATH_INFO']}"
     body = env['rack.input']&.read || ''
-    content = hook == 'PUT /raft/snapshot' ? env['HTTP_RAFT_POSITION'].to_s : body
+    name = hook == 'PUT /raft/snapshot' ? 'restore' : File.basename(hook)
+    content = name == 'restore' ? env['HTTP_RAFT_POSITION'].to_s : body
     return refuse(401, 'the signature does not match APP_SECRET') unless Webhook.signed?(env, content)
+    return refuse(401, 'the signature is for another hook') unless Webhook.meant_for?(env, name)
 
     # After a timeout, the node repeats a batch that another thread may still be applying. So every hook takes the lock.
     @lock.synchronize do

@@ -5,10 +5,10 @@ import { execFile } from 'node:child_process'
 import { rename, rm } from 'node:fs/promises'
 import { describe, it, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
-import { Webhook } from 'standardwebhooks'
 import { sidecarProgram } from '../../../../../scripts/build/compile.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { nextSecret, RecipeCluster, secret } from '../../../../tools/apps/recipes/recipe-cluster.ts'
+import { signedHeaders } from '../../../../tools/apps/signed-headers.ts'
 import { examplesOf } from '../../../../tools/cluster/manual-examples.ts'
 import { PhpSite, token, whyNoPhp } from './php-site.ts'
 
@@ -88,20 +88,25 @@ describe('the recipe for PHP', { skip: whyNoPhp() }, () => {
   it('refuses a snapshot that is not as long as raft-length says', async (t) => {
     const { cluster, site } = await startOne(t)
     await cluster.resultOf({ text: 'kept' })
-    const now = new Date()
-    const headers = {
-      'raft-position': '99',
-      'raft-length': '5',
-      'webhook-id': 'a',
-      'webhook-timestamp': String(Math.floor(now.getTime() / 1000)),
-      'webhook-signature': new Webhook(secret).sign('a', now, '99'),
-    }
+    const headers = { 'raft-position': '99', 'raft-length': '5', ...signedHeaders('restore-99', '99', secret) }
     for (const body of ['', 'stat', 'states']) {
       const response = await fetch(`${site.hooksUrl}/snapshot`, { method: 'PUT', headers, body })
       const error = `${body.length} bytes have arrived, but raft-length is 5`
       assert.deepEqual([response.status, await response.json()], [400, { error }])
     }
     assert.deepEqual(await cluster.resultOf({ text: 'next' }), { id: 2 })
+  })
+
+  it('refuses the signature of another hook, and names its position after an empty batch', async (t) => {
+    const { cluster, site } = await startOne(t)
+    await cluster.resultOf({ text: 'kept' })
+    const headers = signedHeaders('position-1', '', secret)
+    const { position } = Object(await (await fetch(`${site.hooksUrl}/position`, { headers })).json())
+    assert.equal((await fetch(`${site.hooksUrl}/snapshot`, { method: 'POST', headers })).status, 401)
+    const body = '{"after":1,"probe":true,"commands":[]}'
+    const probe = { method: 'POST', headers: signedHeaders('probe-1', body, secret), body }
+    const response = await fetch(`${site.hooksUrl}/apply`, probe)
+    assert.deepEqual([response.status, await response.json()], [409, { position }])
   })
 
   it('restores a database that exceeds the default limits of nginx and PHP', async (t) => {

@@ -70,7 +70,7 @@ def add(text):
 def raft(request, name):
     # `request.body` refuses more than DATA_UPLOAD_MAX_MEMORY_SIZE.
     body = request.read()
-    if not is_signed(request.method, request.headers, body):
+    if not is_signed(request.method, request.path, request.headers, body):
         return HttpResponse(status=401)
     with transaction.atomic():
         # SQLite has no `select_for_update`, so a write takes the lock.

@@ -20,6 +20,9 @@ raft.use(express.raw({ type: () => true, limit: '1gb' }), (request, response, ne
   } catch {
     return response.sendStatus(401)
   }
+  const hook = request.method === 'PUT' ? 'restore' : request.path.slice(1)
+  const named = request.get('webhook-id').replace(/(-\d+)+$/, '')
+  if (!['apply', 'commands'].includes(hook) && !named.endsWith(`-${hook}`)) return response.sendStatus(401)
   next()
 })
 

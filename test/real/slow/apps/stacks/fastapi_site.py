@@ -17,7 +17,7 @@ saved = {"position": 0}
 
 
 async def verify(request: Request):
-    if not is_signed(request.method, request.headers, await request.body()):
+    if not is_signed(request.method, request.url.path, request.headers, await request.body()):
         raise HTTPException(401)
 
 

@@ -11,7 +11,11 @@ KEY = base64.b64decode(os.environ["APP_SECRET"].removeprefix("whsec_"))
 MACHINE = {"version": 1, "deterministic": True, "digest": True}
 
 
-def is_signed(method, headers, body):
+def is_signed(method, path, headers, body):
+    hook = "restore" if method == "PUT" else path.rpartition("/")[2]
+    named = headers.get("webhook-id", "").rstrip("-0123456789")
+    if hook not in ("apply", "commands") and not named.endswith(f"-{hook}"):
+        return False
     content = headers.get("raft-position", "").encode() if method == "PUT" else body
     timestamp = headers.get("webhook-timestamp", "0")
     signed = f"{headers.get('webhook-id')}.{timestamp}.".encode() + content
