@@ -155,7 +155,6 @@ Hooks(
     snapshot=lambda: state,
     restore=restore,
     digest=lambda: hash_of(state),
-    deterministic=True,
 ).listen(int(os.environ.get("PORT", "8080")))
 
 while True:

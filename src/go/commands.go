@@ -204,33 +204,53 @@ func (c *Client) WatchCommands(ctx context.Context, after int64, take func(Comma
 	}))
 }
 
-// Barrier waits until the application of the first node has every acknowledged command. A read of its state is then
-// linearizable. For a listener, use BarrierDelivered.
+// Barrier waits until the hooks or the listener of the first node have every acknowledged command. A read of their
+// state is then linearizable. A node before release 0.13 waits for its listener only in BarrierDelivered.
 func (c *Client) Barrier(ctx context.Context) (index int64, _ error) {
-	var answer struct{ Index int64 }
-	// The answer of another node would say nothing about this application, which may be set aside.
-	err := c.caller.call(ctx, &request{method: "GET", path: "/v1/barrier", node: c.caller.nodes.all[0]}, &answer)
-	return answer.Index, err.orNil()
+	answer, err := c.barrier(ctx, "")
+	return answer.Index, err
 }
 
-// BarrierDelivered waits until the listener of the first node has every acknowledged command, and returns the index of
-// its last command. A read is linearizable if it finds at least that position in the listener's database.
+// BarrierApplied is like Barrier, but does not wait for a listener. So the listener itself can call it.
+func (c *Client) BarrierApplied(ctx context.Context) (index int64, _ error) {
+	answer, err := c.barrier(ctx, "applied")
+	return answer.Index, err
+}
+
+// BarrierDelivered is like Barrier for a node with a listener, and returns the index of the listener's last command.
+// A read is linearizable if it finds at least that position in the listener's database.
 func (c *Client) BarrierDelivered(ctx context.Context) (position int64, _ error) {
-	var answer struct{ Position int64 }
+	answer, err := c.barrier(ctx, "delivered")
+	return answer.Position, err
+}
+
+func (c *Client) barrier(ctx context.Context, wait string) (answer struct{ Index, Position int64 }, _ error) {
+	// The answer of another node would say nothing about this application, which may be set aside.
 	r := &request{method: "GET", path: "/v1/barrier", node: c.caller.nodes.all[0]}
-	err := c.caller.call(ctx, r.with("wait", "delivered"), &answer)
-	return answer.Position, err.orNil()
+	err := c.caller.call(ctx, r.with("wait", wait), &answer)
+	return answer, err.orNil()
 }
 
-// Skip skips a command that applications reject, on every node. With force, it does so even if one has applied it.
+// Skip skips a command that applications reject, on every node. It refuses if hooks or a listener have taken the
+// command, or may have. With force, it skips the command then too.
 func (c *Client) Skip(ctx context.Context, index int64, force bool) error {
-	r := newRequest("POST", "/v1/commands/*/skip", strconv.FormatInt(index, 10))
-	// A repeated request cannot skip another command.
-	return c.caller.call(ctx, r.with("force", strconv.FormatBool(force)), &struct{}{}).orNil()
+	return c.skip(ctx, index, !force, force)
 }
 
-// SkipStrict is like Skip without force. It also refuses if a listener has taken the command, or may have.
-func (c *Client) SkipStrict(ctx context.Context, index int64) error {
+// SkipNonStrict is like Skip without force, but also skips a command that a listener may have taken. The databases of
+// the listeners can then differ.
+func (c *Client) SkipNonStrict(ctx context.Context, index int64) error {
+	return c.skip(ctx, index, false, false)
+}
+
+// SkipStrict is the same as Skip without force.
+//
+// Deprecated: Use Skip.
+func (c *Client) SkipStrict(ctx context.Context, index int64) error { return c.Skip(ctx, index, false) }
+
+func (c *Client) skip(ctx context.Context, index int64, strict, force bool) error {
 	r := newRequest("POST", "/v1/commands/*/skip", strconv.FormatInt(index, 10))
-	return c.caller.call(ctx, r.with("strict", "true"), &struct{}{}).orNil()
+	r.with("strict", strconv.FormatBool(strict)).with("force", strconv.FormatBool(force))
+	// A repeated request cannot skip another command.
+	return c.caller.call(ctx, r, &struct{}{}).orNil()
 }

@@ -29,7 +29,7 @@ type deliveredBatch struct {
 
 // check also gives version 1 to commands without a version.
 func (b deliveredBatch) check() error {
-	if b.After == nil || *b.After < 0 || len(b.Commands) == 0 {
+	if b.After == nil || *b.After < 0 || b.Commands == nil {
 		return refusal(400, "The body needs an index in `after`, and a list of `commands`")
 	}
 	last := *b.After
@@ -85,7 +85,8 @@ func (d *delivery) take(ctx context.Context, after int64, commands []Command) (*
 	if err != nil {
 		return nil, err
 	}
-	if position == after {
+	// An empty batch asks for the position, as after a proxy has answered 404 for that hook.
+	if position == after && len(commands) > 0 {
 		d.unfinished = unfinishedBatch{after: after}
 	} else if !d.unfinished.leadsTo(position, after, commands) {
 		return &reply{409, map[string]int64{"position": position}}, nil

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 	"unicode/utf8"
 )
 
@@ -34,7 +35,7 @@ type HooksOptions struct {
 	// ApplyBatch applies all commands or none. It returns one result for each, or nil if all are null.
 	ApplyBatch func(ctx context.Context, commands []Command, after int64) (results []any, err error)
 	// Position returns the index of the last command in the state, which is stored in the same transaction.
-	// Without it, the state is in memory and starts empty.
+	// Without it, the state is in memory and starts empty. Only one process may then serve the port of the hooks.
 	Position func(ctx context.Context) (int64, error)
 	// Snapshot returns the whole state at the time of the call. Commands wait only until its first part is read, and
 	// later parts must not show later commands. It is closed if it is an io.Closer. It needs Restore.
@@ -46,14 +47,18 @@ type HooksOptions struct {
 	Leadership func(ctx context.Context, change LeadershipChange) error
 	// Version is the newest version of the rules that Apply knows. The default is 1. Decide by Command.Version.
 	Version int
-	// Deterministic promises equal results on every instance, so the sidecar stops or sets aside one that differs.
+	// Nondeterministic allows results to differ between instances. By default, the sidecar stops or sets aside an
+	// instance whose results differ.
+	Nondeterministic bool
+	// Deprecated: Hooks are deterministic unless Nondeterministic is set.
 	Deterministic bool
 	// Digest returns a text of 1 to 256 characters for the whole state, such as a hash. It is called between batches.
 	Digest func(ctx context.Context) (string, error)
 	// Secret is APP_SECRET of the sidecar, or the old and the new one with a comma between them.
 	// The default is the environment variable or the systemd credential of that name.
-	// Without a secret, every program on this machine can apply commands, and replace the whole state.
 	Secret string
+	// NoSecret checks no signatures, so any program on this machine can read and replace the state.
+	NoSecret bool
 	// MaxBodyBytes is 32 MiB by default.
 	MaxBodyBytes int64
 	// OnError gets the errors and panics of these functions. By default, they go to Logger.
@@ -76,19 +81,15 @@ type LeadershipChange struct {
 // Its server must have no ReadTimeout or WriteTimeout that is too short for a snapshot.
 // Stop it last, because calls of Propose wait for results of Apply.
 type Hooks struct {
-	options HooksOptions
-	secrets secrets
-	report  OnError
-	// machine is nil when the application does not describe itself.
-	machine map[string]any
-
-	missingSecretWarning sync.Once
+	options    HooksOptions
+	signatures signatureCheck
+	report     OnError
 
 	stateMutex, leadershipMutex sync.Mutex
 	delivery                    delivery
 }
 
-// NewHooks refuses options that contradict each other.
+// NewHooks refuses options that contradict each other, and a missing secret.
 func NewHooks(options HooksOptions) (*Hooks, error) {
 	if (options.Apply == nil) == (options.ApplyBatch == nil) {
 		return nil, invalid("Cannot create the hooks: give either Apply or ApplyBatch")
@@ -99,22 +100,20 @@ func NewHooks(options HooksOptions) (*Hooks, error) {
 	if err := checkVersion(options.Version); err != nil {
 		return nil, err
 	}
-	if options.Secret == "" {
-		options.Secret = secretOfEnvironment()
+	if options.Deterministic && options.Nondeterministic {
+		return nil, invalid("Cannot create the hooks with both Deterministic and Nondeterministic: set only one of them")
 	}
-	secrets, err := secretsOf(options.Secret)
+	keys, err := keysOf(options)
 	if err != nil {
 		return nil, err
 	}
 	if options.MaxBodyBytes <= 0 {
 		options.MaxBodyBytes = defaultMaxBodyBytes
 	}
-	h := &Hooks{options: options, secrets: secrets, report: reporterOf(nil, options.Logger)}
+	h := &Hooks{options: options, report: reporterOf(nil, options.Logger)}
+	h.signatures = signatureCheck{keys: keys, snapshotIDs: map[string]time.Time{}}
 	if options.Version == 0 {
 		h.options.Version = 1
-	}
-	if hasDigest := options.Digest != nil; hasDigest || options.Deterministic || options.Version != 0 {
-		h.machine = map[string]any{"version": h.options.Version, "deterministic": options.Deterministic, "digest": hasDigest}
 	}
 	if options.OnError != nil {
 		h.report = reporterOf(func(err error, _ *RawJob) { options.OnError(err) }, options.Logger)
@@ -136,10 +135,6 @@ func refusal(status int, format string, values ...any) *reply {
 }
 
 func (h *Hooks) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if len(h.secrets) == 0 && r.Header.Get("Webhook-Signature") != "" {
-		// The warning does not go to OnError, which may end an application that otherwise works.
-		h.missingSecretWarning.Do(func() { reporterOf(nil, h.options.Logger)(errMissingSecret, nil) })
-	}
 	var answer *reply
 	var snapshot *begunSnapshot
 	err := protect(func() (err error) {
@@ -210,7 +205,7 @@ func inTurn(mutex *sync.Mutex, r *http.Request, work func(context.Context) error
 }
 
 // readJSON checks the signature. It runs before the turn of the request, so that a slow one does not delay others.
-func (h *Hooks) readJSON(r *http.Request, target any) error {
+func (h *Hooks) readJSON(hook string, r *http.Request, target any) error {
 	body, err := io.ReadAll(io.LimitReader(r.Body, h.options.MaxBodyBytes+1))
 	if err != nil {
 		return refusal(400, "The body has not arrived completely: %v", err)
@@ -220,7 +215,7 @@ func (h *Hooks) readJSON(r *http.Request, target any) error {
 		io.Copy(io.Discard, r.Body)
 		return refusal(413, "The body is larger than MaxBodyBytes, which is %d", h.options.MaxBodyBytes)
 	}
-	if err := h.secrets.check(r.Header, body); err != nil {
+	if err := h.signatures.check(hook, r.Header, body); err != nil {
 		return err
 	}
 	if err := json.Unmarshal(body, target); err != nil {
@@ -230,23 +225,22 @@ func (h *Hooks) readJSON(r *http.Request, target any) error {
 }
 
 func (h *Hooks) position(r *http.Request) (answer *reply, err error) {
-	if err := h.secrets.check(r.Header, nil); err != nil {
+	if err := h.signatures.check("position", r.Header, nil); err != nil {
 		return nil, err
 	}
 	err = inTurn(&h.stateMutex, r, func(ctx context.Context) error {
 		position, err := h.delivery.position(ctx)
-		body := map[string]any{"position": position}
-		if h.machine != nil {
-			body["machine"] = h.machine
+		machine := map[string]any{
+			"version": h.options.Version, "deterministic": !h.options.Nondeterministic, "digest": h.options.Digest != nil,
 		}
-		answer = &reply{200, body}
+		answer = &reply{200, map[string]any{"position": position, "machine": machine}}
 		return err
 	})
 	return answer, err
 }
 
 func (h *Hooks) digest(r *http.Request) (answer *reply, err error) {
-	if err := h.secrets.check(r.Header, nil); err != nil {
+	if err := h.signatures.check("digest", r.Header, nil); err != nil {
 		return nil, err
 	}
 	err = inTurn(&h.stateMutex, r, func(ctx context.Context) error {
@@ -277,7 +271,7 @@ func (h *Hooks) refuseLater(action string, version int) error {
 
 func (h *Hooks) apply(r *http.Request) (answer *reply, err error) {
 	var batch deliveredBatch
-	if err := h.readJSON(r, &batch); err != nil {
+	if err := h.readJSON("apply", r, &batch); err != nil {
 		return nil, err
 	}
 	if err := batch.check(); err != nil {
@@ -296,7 +290,7 @@ func (h *Hooks) apply(r *http.Request) (answer *reply, err error) {
 }
 
 func (h *Hooks) snapshot(header http.Header, r *http.Request) (snapshot *begunSnapshot, err error) {
-	if err := h.secrets.check(r.Header, nil); err != nil {
+	if err := h.signatures.check("snapshot", r.Header, nil); err != nil {
 		return nil, err
 	}
 	err = inTurn(&h.stateMutex, r, func(ctx context.Context) error {
@@ -335,7 +329,7 @@ func (h *Hooks) sendSnapshot(w http.ResponseWriter, r *http.Request, snapshot *b
 
 func (h *Hooks) restore(r *http.Request) error {
 	text := r.Header.Get("Raft-Position")
-	if err := h.secrets.check(r.Header, []byte(text)); err != nil {
+	if err := h.signatures.check("restore", r.Header, []byte(text)); err != nil {
 		return err
 	}
 	position, err := strconv.ParseUint(text, 10, 53)
@@ -366,7 +360,7 @@ func (h *Hooks) restore(r *http.Request) error {
 
 func (h *Hooks) leadership(r *http.Request) error {
 	var change LeadershipChange
-	if err := h.readJSON(r, &change); err != nil {
+	if err := h.readJSON("leadership", r, &change); err != nil {
 		return err
 	}
 	if change.Event != "acquired" && change.Event != "lost" && change.Event != "changed" {

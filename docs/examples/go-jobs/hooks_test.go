@@ -21,11 +21,11 @@ type Booking struct {
 	Count int    `json:"count"`
 }
 
-func newSeats() (http.Handler, error) {
+func newSeats(secret string) (http.Handler, error) {
 	seats := map[string]int{}
 	return raftsidecar.NewHooks(raftsidecar.HooksOptions{
-		Version:       2,
-		Deterministic: true,
+		Secret:  secret,
+		Version: 2,
 		Apply: func(_ context.Context, command raftsidecar.Command) (any, error) {
 			var booking Booking
 			if err := command.Decode(&booking); err != nil {
@@ -54,9 +54,11 @@ func book(ctx context.Context, raft *raftsidecar.Client, booking Booking) (strin
 }
 
 func TestSeats(t *testing.T) {
-	server := httptest.NewServer(must(newSeats()))
+	server := httptest.NewUnstartedServer(nil)
 	t.Cleanup(server.Close)
 	ctx, node := context.Background(), sidecartest.StartWithHooks(t, server.Listener.Addr().(*net.TCPAddr).Port, "/raft")
+	server.Config.Handler = must(newSeats(node.Secret))
+	server.Start()
 	expect(t, must(book(ctx, node.Client, Booking{"ada", 4})), "booked")
 	expect(t, must(book(ctx, node.Client, Booking{"bob", 5})), "too many")
 }

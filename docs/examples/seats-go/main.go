@@ -237,7 +237,6 @@ func main() {
 	}
 	hooks, err := raftsidecar.NewHooks(raftsidecar.HooksOptions{
 		Apply: apply, Snapshot: snapshot, Restore: restore, Digest: digest,
-		Deterministic: true,
 	})
 	if err != nil {
 		log.Fatal(err)

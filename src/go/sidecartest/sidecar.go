@@ -28,6 +28,8 @@ const startTimeout = time.Minute
 type Sidecar struct {
 	// URL is the address of the API and the dashboard.
 	URL string
+	// Secret is what the node signs with. Give it to the hooks. It is empty unless the node has hooks.
+	Secret string
 	// Client is closed with its workers when the test ends. It writes the errors of OnError to the test's log.
 	Client *raftsidecar.Client
 
@@ -42,6 +44,7 @@ func Start(t testing.TB) *Sidecar {
 }
 
 // StartWithHooks is like Start, for an application whose hooks listen at this port of 127.0.0.1, below this path.
+// The hooks need the node's Secret, so take the port from httptest.NewUnstartedServer, and start that server afterwards.
 func StartWithHooks(t testing.TB, port int, path string) *Sidecar {
 	t.Helper()
 	return start(t, "--app-port", strconv.Itoa(port), "--hooks", path)
@@ -49,7 +52,7 @@ func StartWithHooks(t testing.TB, port int, path string) *Sidecar {
 
 func start(t testing.TB, options ...string) *Sidecar {
 	t.Helper()
-	url, stop, err := launch(options)
+	ready, stop, err := launch(options)
 	if err != nil {
 		t.Fatalf("Cannot start a sidecar: %v", err)
 	}
@@ -57,7 +60,7 @@ func start(t testing.TB, options ...string) *Sidecar {
 	// A log after the end of its test would panic.
 	var mutex sync.Mutex
 	isOver := false
-	client, err := raftsidecar.New(raftsidecar.Options{URL: url, OnError: func(err error, job *raftsidecar.RawJob) {
+	client, err := raftsidecar.New(raftsidecar.Options{URL: ready.URL, OnError: func(err error, job *raftsidecar.RawJob) {
 		mutex.Lock()
 		defer mutex.Unlock()
 		text := fmt.Sprint(err)
@@ -80,27 +83,27 @@ func start(t testing.TB, options ...string) *Sidecar {
 		defer mutex.Unlock()
 		isOver = true
 	})
-	return &Sidecar{URL: url, Client: client, t: t}
+	return &Sidecar{URL: ready.URL, Secret: ready.Secret, Client: client, t: t}
 }
 
-func launch(options []string) (url string, stop func(), err error) {
+func launch(options []string) (ready struct{ URL, Secret string }, stop func(), err error) {
 	program, err := findProgram()
 	if err != nil {
-		return "", nil, err
+		return ready, nil, err
 	}
 	command := exec.Command(program, append([]string{"dev", "--port", "0", "--json"}, options...)...)
 	var log bytes.Buffer
 	command.Stderr = &log
 	input, err := command.StdinPipe()
 	if err != nil {
-		return "", nil, err
+		return ready, nil, err
 	}
 	output, err := command.StdoutPipe()
 	if err == nil {
 		err = command.Start()
 	}
 	if err != nil {
-		return "", nil, err
+		return ready, nil, err
 	}
 	stop = func() {
 		input.Close()
@@ -110,12 +113,11 @@ func launch(options []string) (url string, stop func(), err error) {
 	}
 	late := time.AfterFunc(startTimeout, func() { output.Close() })
 	defer late.Stop()
-	var ready struct{ URL string }
 	if json.NewDecoder(output).Decode(&ready) != nil || ready.URL == "" {
 		stop()
-		return "", nil, fmt.Errorf("%s named no address (%v): %s", program, command.ProcessState, bytes.TrimSpace(log.Bytes()))
+		return ready, nil, fmt.Errorf("%s named no address (%v): %s", program, command.ProcessState, bytes.TrimSpace(log.Bytes()))
 	}
-	return ready.URL, stop, nil
+	return ready, stop, nil
 }
 
 func findProgram() (string, error) {

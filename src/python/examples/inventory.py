@@ -143,7 +143,6 @@ hooks = Hooks(
     position=position,
     snapshot=snapshot,
     restore=restore,
-    deterministic=True,
     digest=digest,
 )
 in_progress, is_closing = set(), False

@@ -1,6 +1,7 @@
-"""Keeps a forked child away from the connections of its parent.
+"""Keeps a forked child away from the connections and the state of its parent.
 
-A copy of a session's socket would keep the parent's locks and jobs after the parent's death.
+A copy of a session's socket would keep the parent's locks and jobs after the parent's death. A copy of a state in
+memory gets no further commands, so it would serve stale reads.
 """
 
 from __future__ import annotations
@@ -12,6 +13,17 @@ import socket
 import weakref
 
 _sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
+
+state_holders: dict[object, int] = {}
+"""Open hooks whose state is in memory, each with the id of the process that gets the commands."""
+
+
+def refuse_copied_state() -> None:
+    if state_holders and os.getpid() not in state_holders.values():
+        raise RuntimeError(
+            "Cannot read the state: it is in the memory of another process, and this fork has a stale copy. "
+            "Run one worker, and call listen() of the hooks in it"
+        )
 
 
 def keep_from_children(own: socket.socket) -> socket.socket:

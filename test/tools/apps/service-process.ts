@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import type { TestContext } from 'node:test'
+import { appSecret } from '../../../scripts/harness/app-secret.ts'
 
 const probe =
   'import hmac, http.server, sqlite3, sys; sys.exit(sqlite3.sqlite_version_info < (3, 27) or sys.version_info < (3, 10))'
@@ -37,6 +38,7 @@ export interface ServiceOptions {
   /** A free port by default. */
   readonly port?: number
   readonly sidecarUrl?: string
+  /** By default, the secret that the harness gives to nodes. */
   readonly secrets?: string
 }
 
@@ -59,7 +61,7 @@ export class ServiceProcess {
   static async start(
     t: TestContext,
     [program, ...given]: readonly [string, ...string[]],
-    { port = 0, sidecarUrl, secrets = '' }: ServiceOptions,
+    { port = 0, sidecarUrl, secrets = appSecret }: ServiceOptions,
   ): Promise<ServiceProcess> {
     const sidecar = sidecarUrl === undefined ? [] : ['--sidecar', sidecarUrl]
     const child = spawn(program, [...given, '--port', String(port), ...sidecar], {

@@ -54,8 +54,8 @@
 //   leader                                       is sent only once
 //   propose       command [key wait version timeout]  → {index result}
 //   proposeBatch  commands [wait]                → [{index}]
-//   barrierDelivered  [timeout]                  → {position}
-//   skipStrict    index
+//   barrier       [wait] [timeout]               → {index} or {position}
+//   skip          index [strict] [force]
 //
 //   options    [id name delay at group priority unique replace maxDelay meta]
 //              [attempts minBackoff maxBackoff maxRun keep expires onFailure]

@@ -17,6 +17,7 @@ from .._calls.connection import Request
 from .._calls.event_stream import subscribe
 from .._core import Cores, proposal_request
 from .._errors import SidecarError, changed
+from .._forks import refuse_copied_state
 from .._jobs import signals
 from .._json import Json, ToJson
 from .._rebuild import FromJson
@@ -341,27 +342,31 @@ class AsyncSidecar:
         self,
         *,
         mode: Literal["read-index", "lease"] | None = None,
-        wait: Literal["delivered"] | None = None,
+        wait: Literal["applied", "delivered"] | None = None,
         timeout: Duration = TIMEOUT,
     ) -> Answer:
         """Waits until a node's application has all earlier commands, so that later reads from it are linearizable.
 
-        The node is the first in `url`. By default, the call waits only for an application with hooks.
-
-        `wait="delivered"` also waits for a listener. The answer's `position` is then the listener's last command.
+        The node is the first in `url`. If it has a listener, the answer's `position` is the listener's last command.
         A read is linearizable if it finds at least that position in the listener's database.
+
+        `wait="applied"` does not wait for a listener, so the listener itself can call it. `wait="delivered"` makes
+        a node before release 0.13 wait for its listener too.
         """
+        refuse_copied_state()
         request = Request("GET", "/v1/barrier", {"mode": mode, "wait": wait}, is_for_first=True)
         return Answer(await self._cores().caller.call(request, timeout))
 
     async def skip(
-        self, index: int, *, force: bool = False, strict: bool = False, timeout: Duration = TIMEOUT
+        self, index: int, *, force: bool = False, strict: bool | None = None, timeout: Duration = TIMEOUT
     ) -> Answer:
         """Skips a command that applications reject, on every node.
 
-        With `strict`, the skip is refused if a listener may already have received the command.
+        The skip is refused if a listener may already have taken the command. `strict=False` skips it then too, so the
+        listeners' databases can differ. `force` even skips a command that hooks have applied.
         """
-        query = {"force": "true" if force else None, "strict": "true" if strict else None}
+        is_strict = not force if strict is None else strict
+        query = {"force": "true" if force else None, "strict": "true" if is_strict else "false"}
         request = Request("POST", f"/v1/commands/{index:d}/skip", query)
         return Answer(await self._cores().caller.call(request, timeout))
 

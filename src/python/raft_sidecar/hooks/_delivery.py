@@ -63,7 +63,8 @@ def batch_of(body: Any) -> tuple[int, list[Entry]]:
     try:
         after, entries = body["after"], [_entry_of(one) for one in body["commands"]]
         indexes = [after, *(entry.index for entry in entries)]
-        if entries and all(type(index) is int for index in indexes) and after >= 0 and indexes == sorted(set(indexes)):
+        are_integers = all(type(index) is int for index in indexes)
+        if type(body["commands"]) is list and are_integers and after >= 0 and indexes == sorted(set(indexes)):
             return after, entries
     except (KeyError, TypeError, ValueError, AttributeError):
         pass
@@ -117,7 +118,8 @@ class Delivery:
         """Returns the status and the body of the answer. Raises what `apply` raised."""
         position, indexes = self.position(), [after, *(entry.index for entry in entries)]
         reached, results = ([after], []) if position == after else self._unfinished
-        if reached[-1:] != [position] or reached != indexes[: len(reached)]:
+        # An empty batch asks for the position, as after a proxy has answered 404 for that hook.
+        if not entries or reached[-1:] != [position] or reached != indexes[: len(reached)]:
             return 409, dumps({"position": position})
         try:
             if self._apply is not None:

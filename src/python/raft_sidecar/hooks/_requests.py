@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import base64
 import hmac
-import logging
 import re
 import threading
 import time
 from collections.abc import Iterator, Sequence
 from email.message import Message
 from http.server import BaseHTTPRequestHandler
+from typing import Literal
 
 from .._credentials import secret_of_environment
 
 _TOLERANCE = 5 * 60
 _PART_BYTES = 64 * 1024
 _MISSING_SECRET = (
-    "The sidecar signs its requests, but the hooks have no secret, so they accept requests from any program. "
-    "Give this application the APP_SECRET of its sidecar."
+    "Cannot create hooks without a secret: set APP_SECRET to that of the node, which begins with whsec_. "
+    "To let any program read and replace the state, pass secret=False"
 )
 
 
@@ -35,20 +35,21 @@ class SenderIsGone(Exception):
 
 
 class Signatures:
-    def __init__(self, secret: str | Sequence[str] | None) -> None:
-        if secret is None:
-            secret = secret_of_environment()
+    def __init__(self, secret: str | Sequence[str] | Literal[False] | None) -> None:
+        # None cannot opt out, because `os.environ.get` gives it for a variable that was forgotten.
+        if secret is None and (secret := secret_of_environment()) is None:
+            raise ValueError(_MISSING_SECRET)
         texts = " ".join([secret] if isinstance(secret, str) else secret or ()).replace(",", " ").split()
-        if secret is not None and not (texts and all(re.fullmatch("whsec_[A-Za-z0-9+/]+={0,2}", one) for one in texts)):
+        are_valid = texts and all(re.fullmatch("whsec_[A-Za-z0-9+/]+={0,2}", text) for text in texts)
+        if secret is not False and not are_valid:
             raise ValueError("Cannot use this secret: give whsec_ and base64, or leave it out")
         self._keys = [base64.b64decode(text.removeprefix("whsec_") + "==") for text in texts]
-        self._warnings_left = threading.Semaphore(1)
+        self._snapshot_ids: dict[str, int] = {}
+        """The ids that have read the state, each with the time at which its signature expires."""
+        self._lock = threading.Lock()
 
-    def check(self, headers: Message, content: bytes) -> None:
+    def check(self, hook: str, headers: Message, content: bytes) -> None:
         if not self._keys:
-            # The warning does not go to `on_error`, which may end an application that otherwise works.
-            if "webhook-signature" in headers and self._warnings_left.acquire(blocking=False):
-                logging.getLogger("raft_sidecar").warning(_MISSING_SECRET)
             return
         name, moment, given = (headers.get(f"webhook-{part}") for part in ("id", "timestamp", "signature"))
         if name is None or moment is None or given is None:
@@ -59,6 +60,19 @@ class Signatures:
         wanted = [b"v1," + base64.b64encode(hmac.digest(key, message, "sha256")) for key in self._keys]
         if not any(hmac.compare_digest(one, other) for one in given.encode().split()[:16] for other in wanted):
             raise Refusal(401, "The signature does not match the secret")
+        # Several hooks sign the same content, so only the id tells them apart. That of a batch has two indexes.
+        if not re.search("-(probe|[0-9]+)-[0-9]+$" if hook == "apply" else f"-{hook}(-[0-9]+)+$", name):
+            raise Refusal(401, "The signature is for another hook")
+        if hook == "snapshot":
+            self._use_once(name, int(moment) + _TOLERANCE)
+
+    def _use_once(self, name: str, expiry: int) -> None:
+        """Otherwise, the headers in a proxy's log could read the state."""
+        with self._lock:
+            if name in self._snapshot_ids:
+                raise Refusal(401, "The signature has already been used")
+            now = time.time()
+            self._snapshot_ids = {used: end for used, end in self._snapshot_ids.items() if end >= now} | {name: expiry}
 
 
 def read_body(request: BaseHTTPRequestHandler, max_bytes: int) -> bytes:

@@ -7,6 +7,7 @@ import contextlib
 import inspect
 import io
 import math
+import os
 import re
 import shutil
 import socket
@@ -17,9 +18,9 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from http.server import BaseHTTPRequestHandler
 from time import monotonic
-from typing import IO, Any
+from typing import IO, Any, Literal
 
-from .._forks import keep_from_children
+from .._forks import keep_from_children, state_holders
 from .._reports import OnError, report, text_of
 from .._threads.job import refuse_awaitable
 from .._values import dumps, encoded, is_version, loads, require_version
@@ -36,6 +37,10 @@ _METHODS = {
     "digest": ("GET",),
 }
 _MAX_DIGEST_LENGTH = 256
+_SEVERAL_PROCESSES = (
+    "Cannot keep a state in memory: this server forks or sets SO_REUSEPORT, so each process would get only a part of "
+    "the commands. Run one process, and call listen() of the hooks in it"
+)
 
 
 class _BaseHooks:
@@ -49,26 +54,28 @@ class _BaseHooks:
         restore: Callable[[IO[bytes], int], object] | None = None,
         leadership: Callable[[LeadershipChange], object] | None = None,
         version: int | None = None,
-        deterministic: bool = False,
+        deterministic: bool = True,
         digest: Callable[[], Any] | None = None,
-        secret: str | Sequence[str] | None = None,
+        secret: str | Sequence[str] | Literal[False] | None = None,
         max_body_bytes: int = 32 * 1024 * 1024,
         on_error: OnError | None = None,
     ) -> None:
         """`apply(command, entry)` returns the result. `apply_batch(entries)` applies all or none, and returns a list.
 
-        `position()` returns the index of the last command in a stored state. Without it, the state starts empty.
+        `position()` returns the index of the last command in a stored state. Without it, the state starts empty,
+        and only one process may hold it.
         `restore(file, position)` replaces the state, and is called only when all of it has arrived.
         `secret` is APP_SECRET of the sidecar. Default: the environment variable or the systemd credential of that name.
+        `secret=False` checks no signatures, so any program on this machine can read and replace the state.
 
         `snapshot()` returns bytes, a binary file, an iterator of bytes, or JSON. Parts must not show later commands, so
         commands wait until a file or an iterator is read to its end. A value that JSON would lose fails the snapshot,
-        such as a set. With one of the options below, so does a key that is not a text. A tuple returns as a list, and
-        an object in two places as two. To keep these, encode the snapshot yourself, and return bytes.
+        such as a set, or a key that is not a text. A tuple returns as a list, and an object in two places as two. To
+        keep these, encode the snapshot yourself, and return bytes.
 
         `version` is the newest version of the rules that `apply` knows. Decide by `entry.version`.
-        `deterministic` promises equal results on every instance, so the sidecar stops or sets aside one that differs.
-        In version 1, that includes the order of a dict's keys. From version 2, the hooks sort them.
+        Results must be equal on every instance, and the sidecar stops or sets aside one that differs. In version 1,
+        that includes the order of a dict's keys. From version 2, the hooks sort them. `deterministic=False` opts out.
         `digest()` returns a text of 1 to 256 characters for the whole state, such as a hash. It runs between batches.
         """
         if (apply is None) == (apply_batch is None):
@@ -81,8 +88,7 @@ class _BaseHooks:
         if digest is not None and not callable(digest):
             raise TypeError(f"Cannot create hooks with digest={digest!r}: give a function that returns a text")
         self._version, self._digest = version or 1, self._adapted(digest)
-        machine = {"version": self._version, "deterministic": deterministic, "digest": digest is not None}
-        self._description = {"machine": machine} if version or deterministic or digest is not None else {}
+        self._machine = {"version": self._version, "deterministic": deterministic, "digest": digest is not None}
         self._snapshot, self._restore, self._leadership = map(self._adapted, (snapshot, restore, leadership))
         self._on_error, self._max_body_bytes, self._signatures = on_error, max_body_bytes, Signatures(secret)
         self._delivery = Delivery(
@@ -90,6 +96,8 @@ class _BaseHooks:
         )
         self._state_turn, self._leadership_turn = threading.Lock(), threading.Lock()
         self._server: _Server | None = None
+        self._is_in_memory = position is None
+        self._hold_state()
 
     def _adapted(self, function: Callable[..., Any] | None) -> Callable[..., Any] | None:
         raise NotImplementedError
@@ -97,8 +105,13 @@ class _BaseHooks:
     def _report(self, error: BaseException) -> None:
         report(self._on_error, error)
 
+    def _hold_state(self) -> None:
+        if self._is_in_memory:
+            state_holders[self] = os.getpid()
+
     def _listen(self, port: int, host: str) -> int:
         self._server = _Server(host, port, self._handle)
+        self._hold_state()  # Only one process can get the port, so a fork that has it takes over.
         threading.Thread(target=self._server.serve_forever, args=(0.1,), name="raft-sidecar hooks", daemon=True).start()
         return int(self._server.server_address[1])
 
@@ -106,6 +119,8 @@ class _BaseHooks:
         server, self._server = self._server, None
         if server is not None:
             server.close()
+        if state_holders.get(self) == os.getpid():
+            del state_holders[self]
 
     def _handle(self, request: BaseHTTPRequestHandler) -> None:
         # `no-transform` keeps a proxy from compressing the answer, which the sidecar could not read.
@@ -147,12 +162,14 @@ class _BaseHooks:
         if request.command not in _METHODS[name]:
             headers["allow"] = ", ".join(_METHODS[name])
             raise Refusal(405, f"The hook {name} takes {headers['allow']}")
+        if self._is_in_memory and (state_holders.get(self, os.getpid()) != os.getpid() or _is_shared(request)):
+            raise Refusal(503, _SEVERAL_PROCESSES)
         if request.command == "PUT" and self._restore is not None:
             self._receive_state(request, self._restore)
             return 204, ""
         # The body is read before its turn, so that a slow request does not delay others.
         body = read_body(request, self._max_body_bytes)
-        self._signatures.check(request.headers, body)
+        self._signatures.check(name, request.headers, body)
         if name == "leadership" and self._leadership is not None:
             change = leadership_of(_json_in(body))
             with _turn(self._leadership_turn, request):
@@ -160,7 +177,7 @@ class _BaseHooks:
             return 204, ""
         batch = batch_of(_json_in(body)) if name == "apply" else None
         if batch is not None:
-            self._refuse_later("apply a command", max(entry.version for entry in batch[1]))
+            self._refuse_later("apply a command", max((entry.version for entry in batch[1]), default=1))
         with _turn(self._state_turn, request):
             if batch is not None:
                 return self._delivery.take(*batch)
@@ -168,8 +185,8 @@ class _BaseHooks:
             if name == "digest" and self._digest is not None:
                 return 200, dumps({"position": position, "digest": _checked_digest(self._digest())})
             if name == "position" or self._snapshot is None:
-                return 200, dumps({"position": position, **self._description})
-            file = file_of(self._snapshot(), bool(self._description))
+                return 200, dumps({"position": position, "machine": self._machine})
+            file = file_of(self._snapshot())
             headers.update({"raft-position": position, "content-type": "application/octet-stream"})
             return 200, file
 
@@ -182,7 +199,7 @@ class _BaseHooks:
     def _receive_state(self, request: BaseHTTPRequestHandler, restore: Callable[..., Any]) -> None:
         # The signature covers only the position, because the state is a stream.
         text = request.headers.get("raft-position", "")
-        self._signatures.check(request.headers, text.encode())
+        self._signatures.check("restore", request.headers, text.encode())
         if not re.fullmatch("[0-9]{1,15}", text):
             raise Refusal(400, "The header raft-position is not an index")
         version = request.headers.get("raft-version", "1")
@@ -205,7 +222,7 @@ class _BaseHooks:
 
 
 class Hooks(_BaseHooks):
-    """Calls plain functions in the threads of a server. Under gunicorn, only one process may hold the state."""
+    """Calls plain functions in the threads of a server."""
 
     def listen(self, port: int, host: str = "127.0.0.1") -> int:
         """Serves the hooks under any path, in the background. Returns the port."""
@@ -305,6 +322,12 @@ def _turn(lock: threading.Lock, request: BaseHTTPRequestHandler) -> Iterator[Non
         yield
     finally:
         lock.release()
+
+
+def _is_shared(request: BaseHTTPRequestHandler) -> bool:
+    """Whether other processes can listen on the same port. A connection inherits that option."""
+    option = getattr(socket, "SO_REUSEPORT", None)
+    return option is not None and request.connection.getsockopt(socket.SOL_SOCKET, option) != 0
 
 
 def _has_left(connection: socket.socket) -> bool:

@@ -18,18 +18,14 @@ from .._values import dumps, encoded
 _PLAIN = frozenset((str, int, bool, type(None)))
 
 
-def file_of(state: Any, needs_text_keys: bool) -> IO[bytes]:
-    """The caller ensures that no command is applied until this returns.
-
-    JSON turns a key such as 7 into "7". A program written for release 0.5 may turn it back in `restore`, so only
-    `needs_text_keys` refuses such a key.
-    """
+def file_of(state: Any) -> IO[bytes]:
+    """The caller ensures that no command is applied until this returns."""
     if isinstance(state, (bytes, bytearray)):
         return io.BytesIO(state)
     # A dict whose keys are also attributes may have the key "read".
     is_file = hasattr(state, "read") and not isinstance(state, dict)
     if not is_file and not isinstance(state, Iterator):
-        _refuse_loss(state, [], set(), needs_text_keys)
+        _refuse_loss(state, [], set())
         return io.BytesIO(encoded(dumps(state)))
     with contextlib.ExitStack() as cleanup:
         file = cleanup.enter_context(tempfile.TemporaryFile())
@@ -43,8 +39,8 @@ def file_of(state: Any, needs_text_keys: bool) -> IO[bytes]:
     return file
 
 
-def _refuse_loss(value: Any, path: list[str | int], parents: set[int], needs_text_keys: bool) -> None:
-    if (loss := _loss_of(value, parents, needs_text_keys)) is not None:
+def _refuse_loss(value: Any, path: list[str | int], parents: set[int]) -> None:
+    if (loss := _loss_of(value, parents)) is not None:
         where = "state" + "".join(f"[{step!r}]" for step in path)
         raise TypeError(f"Cannot write the snapshot as JSON: {where} {loss}, or return bytes from snapshot()")
     if isinstance(value, (dict, list, tuple)):
@@ -53,12 +49,12 @@ def _refuse_loss(value: Any, path: list[str | int], parents: set[int], needs_tex
         for step, item in items:
             if type(item) not in _PLAIN:
                 path.append(step)
-                _refuse_loss(item, path, parents, needs_text_keys)
+                _refuse_loss(item, path, parents)
                 path.pop()
         parents.remove(id(value))
 
 
-def _loss_of(value: Any, parents: set[int], needs_text_keys: bool) -> str | None:
+def _loss_of(value: Any, parents: set[int]) -> str | None:
     """What JSON would lose of this value itself, and the remedy. A tuple becomes a list with the same items."""
     if isinstance(value, float):
         return None if math.isfinite(value) else f"is {value}, which JSON lacks. Give None or a text"
@@ -77,7 +73,6 @@ def _loss_of(value: Any, parents: set[int], needs_text_keys: bool) -> str | None
                 return f"has the attribute {name}, which would be lost. Give a plain dict or list"
     if isinstance(value, dict):
         for key in value:
-            # With 7 and "7", one of the two values would be lost.
-            if not isinstance(key, str) and (needs_text_keys or str(key) in value):
+            if not isinstance(key, str):  # JSON turns 7 into "7", so a restored instance would differ.
                 return f"has the key {key!r}, which is not a text. Give texts as keys, or a list of pairs"
     return None

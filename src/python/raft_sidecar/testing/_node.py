@@ -26,8 +26,8 @@ _MAX_LOG_LENGTH = 4000
 
 
 class AsyncTestSidecar:
-    def __init__(self, url: str) -> None:
-        self.url = url
+    def __init__(self, url: str, secret: str | None) -> None:
+        self.url, self.secret = url, secret
         self.client = AsyncSidecar(url)
 
     async def drain(
@@ -46,8 +46,8 @@ class AsyncTestSidecar:
 class TestSidecar:
     __test__ = False  # Otherwise pytest takes the class for a test.
 
-    def __init__(self, url: str) -> None:
-        self.url = url
+    def __init__(self, url: str, secret: str | None) -> None:
+        self.url, self.secret = url, secret
         self.client = Sidecar(url)
 
     def drain(
@@ -58,13 +58,13 @@ class TestSidecar:
 
 
 class _Start:
-    def __init__(self, options: list[str]) -> None:
-        self._options = options
+    def __init__(self, options: list[str], secret: str | None) -> None:
+        self._options, self._secret = options, secret
         self._cleanup = contextlib.AsyncExitStack()
         self._blocking_cleanup = contextlib.ExitStack()
 
     def __enter__(self) -> TestSidecar:
-        sidecar = TestSidecar(self._blocking_cleanup.enter_context(_node(self._options)))
+        sidecar = TestSidecar(*self._blocking_cleanup.enter_context(_node(self._options, self._secret)))
         self._blocking_cleanup.enter_context(sidecar.client)
         return sidecar
 
@@ -72,10 +72,10 @@ class _Start:
         self._blocking_cleanup.close()
 
     async def __aenter__(self) -> AsyncTestSidecar:
-        def start() -> str:
-            return self._blocking_cleanup.enter_context(_node(self._options))
+        def start() -> tuple[str, str | None]:
+            return self._blocking_cleanup.enter_context(_node(self._options, self._secret))
 
-        sidecar = AsyncTestSidecar(await asyncio.to_thread(start))
+        sidecar = AsyncTestSidecar(*await asyncio.to_thread(start))
         self._cleanup.push_async_callback(lambda: asyncio.to_thread(self._blocking_cleanup.close))
         await self._cleanup.enter_async_context(sidecar.client)
         return sidecar
@@ -84,24 +84,27 @@ class _Start:
         await self._cleanup.aclose()
 
 
-def start_sidecar(*, app_port: int | None = None, hooks: str = "/raft") -> _Start:
+def start_sidecar(*, app_port: int | None = None, hooks: str = "/raft", secret: str | None = None) -> _Start:
     """A node with empty data on a free port, for `with` or `async with`. It has `url`, `client` and `drain()`.
 
     The end of the block closes `client` with its workers. For your own state machine, give the port of its hooks.
+    The node then signs with `secret`, with APP_SECRET, or with a new secret, and its attribute `secret` has that value.
     """
-    return _Start([] if app_port is None else ["--app-port", str(app_port), "--hooks", hooks])
+    return _Start([] if app_port is None else ["--app-port", str(app_port), "--hooks", hooks], secret)
 
 
 @contextlib.contextmanager
-def _node(options: list[str]) -> Iterator[str]:
+def _node(options: list[str], secret: str | None) -> Iterator[tuple[str, str | None]]:
     command = [*_program(), "dev", "--port", "0", "--json", *options]
+    env = None if secret is None else {**os.environ, "APP_SECRET": secret}
     # Unlike a pipe, a socket can be ended for all children that the test has forked.
     ours, theirs = socket.socketpair()
     with keep_from_children(ours), theirs, tempfile.TemporaryFile() as log:
-        with subprocess.Popen(command, stdin=theirs.fileno(), stdout=subprocess.PIPE, stderr=log) as child:
+        with subprocess.Popen(command, stdin=theirs.fileno(), stdout=subprocess.PIPE, stderr=log, env=env) as child:
             try:
                 if child.stdout is not None and (line := child.stdout.readline()):
-                    yield json.loads(line)["url"]
+                    ready = json.loads(line)
+                    yield ready["url"], ready.get("secret")
                     return
             finally:
                 with contextlib.suppress(OSError):

@@ -124,8 +124,7 @@ func main() {
 	l := &limiter{raft: must(raftsidecar.New(raftsidecar.Options{URL: *sidecar})), limit: *limit}
 	defer l.raft.Close()
 	http.Handle("/raft/", must(raftsidecar.NewHooks(raftsidecar.HooksOptions{
-		Apply: l.apply, Snapshot: l.snapshot, Restore: l.restore,
-		Deterministic: true, Digest: l.digest,
+		Apply: l.apply, Snapshot: l.snapshot, Restore: l.restore, Digest: l.digest,
 	})))
 	var inProgress sync.RWMutex
 	routes := http.NewServeMux()
@@ -135,7 +134,6 @@ func main() {
 
 	stop, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
-	// Only this machine can connect, because without APP_SECRET the hooks trust every caller.
 	listener := must(net.Listen("tcp", fmt.Sprint("127.0.0.1:", *port)))
 	server := &http.Server{ReadHeaderTimeout: time.Minute}
 	go server.Serve(listener)

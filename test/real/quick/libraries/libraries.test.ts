@@ -30,8 +30,9 @@ test('Python runs a job, holds a lock, and applies a command', { skip: whyNoPyth
   const program = `
 from raft_sidecar.hooks import Hooks
 from raft_sidecar.testing import start_sidecar
-hooks = Hooks(lambda command, entry: command["n"] + 1, snapshot=dict, restore=lambda file, position: None)
-with start_sidecar(app_port=hooks.listen(0)) as node:
+secret = "whsec_" + "test" * 8
+hooks = Hooks(lambda command, entry: command["n"] + 1, snapshot=dict, restore=lambda file, position: None, secret=secret)
+with start_sidecar(app_port=hooks.listen(0), secret=secret) as node:
     queue = node.client.queue("doubles")
     queue.start(lambda job: 2 * job.data)
     with node.client.lock("report"):

@@ -23,6 +23,7 @@ import {
   whyNoGo,
   whyNoPython,
 } from '../../../tools/apps/service-process.ts'
+import { signedHeaders } from '../../../tools/apps/signed-headers.ts'
 import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
 import { runCheckHooks } from '../../../tools/cli/command-line.ts'
 import { startFakeSidecar } from '../../../tools/cli/fake-sidecar.ts'
@@ -176,7 +177,7 @@ function keepsTheContract({ commands, start, change, effects, startRejecting, ke
         { index: 2, term: 1, timestamp: schedule.due, command: 2 },
       ],
     })
-    const response = await fetch(`${hooks}/apply`, { method: 'POST', body })
+    const response = await fetch(`${hooks}/apply`, { method: 'POST', headers: signedHeaders('1-2', body), body })
     assert.deepEqual(await response.json(), { results: ['nightly 2027-01-31', null] })
   })
 
@@ -273,7 +274,8 @@ threading.Event().wait()`
     await move(service, 'receive', 5)
     await service.stop('SIGKILL')
     const again = await open()
-    assert.deepEqual((await again.get('/raft/position')).body, {
+    const response = await fetch(`${again.hooks}/position`, { headers: signedHeaders('position-1') })
+    assert.deepEqual(await response.json(), {
       position: 1,
       machine: { version: 1, deterministic: true, digest: true },
     })

@@ -6,6 +6,7 @@ import { EventEmitter, once } from 'node:events'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
+import { signedHeaders } from '../../../tools/apps/signed-headers.ts'
 
 interface Logged {
   readonly index: number
@@ -82,11 +83,12 @@ export class FakeSidecar {
 
   /** Calls the apply hook once, with every command from index `from` on. */
   async deliver(after: number, from = after + 1): Promise<{ status: number; body: unknown }> {
-    const body = { cluster: 'test', node: 'n1', after, commands: this.log.filter(({ index }) => index >= from) }
+    const commands = this.log.filter(({ index }) => index >= from)
+    const body = JSON.stringify({ cluster: 'test', node: 'n1', after, commands })
     const response = await fetch(`${this.#hooks}/apply`, {
       method: 'POST',
-      headers: { 'content-type': 'application/json' },
-      body: JSON.stringify(body),
+      headers: { 'content-type': 'application/json', ...signedHeaders(`${from}-${commands.at(-1)?.index}`, body) },
+      body,
     })
     return { status: response.status, body: await response.json() }
   }

@@ -341,11 +341,11 @@ class Calls:
     def propose_batch(self, _, commands, **options):
         return raft.propose_batch(commands, **options)
 
-    def barrier_delivered(self, _, **options):
-        return raft.barrier(wait="delivered", **options)
+    def barrier(self, _, **options):
+        return raft.barrier(**options)
 
-    def skip_strict(self, _, index):
-        return raft.skip(index, strict=True)
+    def skip(self, _, index, **options):
+        return raft.skip(index, **options)
 
 
 def take(request):

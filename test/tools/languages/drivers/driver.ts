@@ -167,8 +167,8 @@ const calls: Calls = {
   transaction: ({ conditions = [], changes = [], idempotencyKey }) =>
     raft.transaction({ if: conditions, then: changes }, defined({ idempotencyKey })),
   proposeBatch: ({ commands = [], ...options }) => raft.proposeBatch(commands, defined(options)),
-  barrierDelivered: ({ timeout = 30_000 }) => raft.barrier({ wait: 'delivered', timeoutMs: timeout }),
-  skipStrict: ({ index }) => raft.skip(Number(index), { strict: true }),
+  barrier: ({ timeout = 30_000, ...options }) => raft.barrier({ ...options, timeoutMs: timeout }),
+  skip: ({ index, ...options }) => raft.skip(Number(index), options),
   leader: () => raft.leader(),
   propose: ({ command, timeout, ...options }) => raft.propose(command, defined({ ...options, timeoutMs: timeout })),
 }

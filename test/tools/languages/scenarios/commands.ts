@@ -24,7 +24,8 @@ export const commands: Scenarios = {
     await s.start({ url: [proxy.url, cluster.get('n2').apiUrl] })
     const wait = 'delivered'
     await s.call('propose', { command: 'a' })
-    await assert.rejects(s.call('barrierDelivered', { timeout: 500 }))
+    await Promise.all([{}, { wait }].map((options) => assert.rejects(s.call('barrier', { ...options, timeout: 500 }))))
+    await s.call('barrier', { wait: 'applied' })
 
     // Any other call would move to n2 after this error, or after a lost answer.
     const problem = { code: 'apply-pending', detail: 'Not delivered yet', outcome: 'committed', index: 1, term: 1 }
@@ -41,14 +42,25 @@ export const commands: Scenarios = {
     await s.call('propose', { command: 'j' })
     isDown = false
     await calls
-    const { position } = await s.call('barrierDelivered')
+    const { position } = await s.call('barrier', { wait })
     assert.equal(position, Math.max(...heard.keys()))
     assert.deepEqual([...heard.values()].sort(), [...'abcdefghij'])
 
     isDown = true
     await s.start({ url: cluster.get('n2').apiUrl })
     const { index } = await s.call('propose', { command: 'k', wait })
-    await assert.rejects(s.call('skipStrict', { index }), { code: 'already-applied' })
+    await assert.rejects(s.call('skip', { index }), { code: 'already-applied' })
+  },
+
+  async 'a skip always says whether it is strict, so that a node of any release does the same'(s) {
+    const proxy = await NodeProxy.withDriver(s)
+    await proxy.answer({ request: /\/skip/, status: 200, body: '{"index":7}' })
+    for (const options of [{}, { strict: false }, { force: true }]) await s.call('skip', { index: 7, ...options })
+    const queries = proxy.sent.match(/(?<=\/skip\?)\S+/g)?.map((text) => new URLSearchParams(text))
+    assert.deepEqual(
+      queries?.map((query) => `strict=${query.get('strict')} force=${query.get('force') ?? false}`),
+      ['strict=true force=false', 'strict=false force=false', 'strict=false force=true'],
+    )
   },
 
   async 'a retry whose result a crash has lost is sent once, and is told how to keep an outcome'(s) {

@@ -19,15 +19,18 @@ import (
 func TestAnApplicationGetsCommandsAndLeadership(t *testing.T) {
 	t.Parallel()
 	changes := make(chan rs.LeadershipChange, 99)
-	server := httptest.NewServer(must(rs.NewHooks(rs.HooksOptions{
+	server := httptest.NewUnstartedServer(nil)
+	t.Cleanup(server.Close)
+	node := sidecartest.StartWithHooks(t, server.Listener.Addr().(*net.TCPAddr).Port, "/raft")
+	server.Config.Handler = must(rs.NewHooks(rs.HooksOptions{
+		Secret: node.Secret,
 		Apply: func(_ context.Context, command rs.Command) (any, error) {
 			return fmt.Sprintf("%s%x", command.JSON, command.Bytes), nil
 		},
 		Leadership: func(_ context.Context, change rs.LeadershipChange) error { changes <- change; return nil },
-	})))
-	t.Cleanup(server.Close)
-	raft := sidecartest.StartWithHooks(t, server.Listener.Addr().(*net.TCPAddr).Port, "/raft").Client
-	change := <-changes
+	}))
+	server.Start()
+	raft, change := node.Client, <-changes
 	for change.Event != "acquired" {
 		change = <-changes
 	}
@@ -59,7 +62,8 @@ func TestABatchThatFailsHalfwayContinuesWithTheFailedCommand(t *testing.T) {
 	var reported error
 	calls := 0
 	hooks := must(rs.NewHooks(rs.HooksOptions{
-		OnError: func(err error) { reported = err },
+		NoSecret: true,
+		OnError:  func(err error) { reported = err },
 		Apply: func(context.Context, rs.Command) (any, error) {
 			switch calls++; calls {
 			case 2:
@@ -80,6 +84,7 @@ func TestABatchThatFailsHalfwayContinuesWithTheFailedCommand(t *testing.T) {
 func TestApplyBatchStartsAtTheStoredPosition(t *testing.T) {
 	position := int64(7)
 	hooks := must(rs.NewHooks(rs.HooksOptions{
+		NoSecret: true,
 		Position: func(context.Context) (int64, error) { return position, nil },
 		ApplyBatch: func(_ context.Context, commands []rs.Command, _ int64) ([]any, error) {
 			if last := commands[len(commands)-1].Index; last != 13 {
@@ -90,15 +95,17 @@ func TestApplyBatchStartsAtTheStoredPosition(t *testing.T) {
 		},
 	}))
 	equal(t, deliver(hooks, 0, 1), `409 {"position":7}`)
+	equal(t, []string{deliver(hooks, 1), deliver(hooks, 7)}, []string{`409 {"position":7}`, `409 {"position":7}`})
 	equal(t, deliver(hooks, 7, 8, 13), `422 {"index":13,"reason":"unlucky"}`)
 	equal(t, deliver(hooks, 7, 8), "204 ")
 }
 
 func TestASnapshotThatBreaksOffDoesNotLookComplete(t *testing.T) {
 	server := httptest.NewServer(must(rs.NewHooks(rs.HooksOptions{
-		OnError: func(error) {},
-		Apply:   func(context.Context, rs.Command) (any, error) { return nil, nil },
-		Restore: func(context.Context, io.Reader, int64) error { return nil },
+		NoSecret: true,
+		OnError:  func(error) {},
+		Apply:    func(context.Context, rs.Command) (any, error) { return nil, nil },
+		Restore:  func(context.Context, io.Reader, int64) error { return nil },
 		Snapshot: func(context.Context) (io.Reader, error) {
 			return io.MultiReader(strings.NewReader(strings.Repeat("x", 1<<16)), iotest.ErrReader(errors.New("disk"))), nil
 		},
@@ -112,6 +119,7 @@ func TestASnapshotThatBreaksOffDoesNotLookComplete(t *testing.T) {
 func TestOnlyAWholeSnapshotEndsWithTheTextThatTheSidecarAsksFor(t *testing.T) {
 	take := func(state io.Reader, end ...string) string {
 		hooks := must(rs.NewHooks(rs.HooksOptions{
+			NoSecret: true,
 			OnError:  func(error) {},
 			Apply:    func(context.Context, rs.Command) (any, error) { return nil, nil },
 			Restore:  func(context.Context, io.Reader, int64) error { return nil },

@@ -48,9 +48,9 @@ func TestOnlyAStateOfTheAnnouncedLengthIsRestoredHoweverMuchRestoreReads(t *test
 		for _, length := range []string{"", "five", "-5"} {
 			fails(t, put(hooks, length, strings.NewReader("state")), "400", "raft-length is not a number")
 		}
-		equal(t, ask(hooks, "GET", "position", ""), `200 {"position":0}`)
+		equal(t, ask(hooks, "GET", "position", ""), atStart)
 		equal(t, put(hooks, 5, io.MultiReader(strings.NewReader("state"))), "204 ")
-		equal(t, ask(hooks, "GET", "position", ""), `200 {"position":7}`)
+		fails(t, ask(hooks, "GET", "position", ""), "200", `"position":7}`)
 		equal(t, put(hooks, 0, nil), "204 ")
 		equal(t, strings.Join(*states, "|"), result+"|")
 	}
@@ -97,7 +97,7 @@ func TestALargeStateIsStreamedAndChecked(t *testing.T) {
 	for _, skippedBytes := range []int{1, len(state)} {
 		fails(t, put(skipping(skippedBytes), len(state), bytes.NewReader(state)), "400", "bytes have arrived")
 	}
-	equal(t, ask(hooks, "GET", "position", ""), `200 {"position":0}`)
+	equal(t, ask(hooks, "GET", "position", ""), atStart)
 	equal(t, put(skipping(0), len(state), bytes.NewReader(state)), "204 ")
 	equal(t, restored, 1)
 }

@@ -18,7 +18,7 @@ import (
 
 // hooksWith has the version of a command as its result, unless the options have their own Apply.
 func hooksWith(options rs.HooksOptions) *rs.Hooks {
-	options.OnError = func(error) {}
+	options.NoSecret, options.OnError = true, func(error) {}
 	if options.Apply == nil {
 		options.Apply = func(_ context.Context, command rs.Command) (any, error) { return command.Version, nil }
 	}
@@ -48,17 +48,39 @@ func fails(t *testing.T, answer, status, words string) {
 
 func TestAVersionOutOfRangeIsRefused(t *testing.T) {
 	apply := func(context.Context, rs.Command) (any, error) { return nil, nil }
-	is(t, errorOf(rs.NewHooks(rs.HooksOptions{Apply: apply, Version: -1})), rs.ErrInvalidArgument)
+	is(t, errorOf(rs.NewHooks(rs.HooksOptions{Apply: apply, NoSecret: true, Version: -1})), rs.ErrInvalidArgument)
 	client := clientOf(t, rs.Options{}, func(*httptest.Server, http.ResponseWriter, *http.Request) { t.Error("It was sent") })
 	is(t, errorOf(rs.Propose[any](ctx, client, 1, rs.ProposeOptions{Version: -1})), rs.ErrInvalidArgument)
 	is(t, errorOf(rs.ProposeBatch[any](ctx, client, []int{1}, rs.ProposeOptions{Version: -1})), rs.ErrInvalidArgument)
 }
 
-func TestOnlyAnApplicationWithAnOptionDescribesItself(t *testing.T) {
+func TestOptionsThatContradictEachOtherAreRefused(t *testing.T) {
+	apply := func(context.Context, rs.Command) (any, error) { return nil, nil }
+	for _, options := range []rs.HooksOptions{
+		{Apply: apply, NoSecret: true, Secret: "whsec_b2xk"},
+		{Apply: apply, NoSecret: true, Deterministic: true, Nondeterministic: true},
+	} {
+		equal(t, strings.Contains(fmt.Sprint(errorOf(rs.NewHooks(options))), "set only one of them"), true)
+	}
+}
+
+func TestAnIntegerOf64BitsKeepsItsDigitsEvenInAnAny(t *testing.T) {
+	hooks := hooksWith(rs.HooksOptions{Apply: func(_ context.Context, command rs.Command) (value any, _ error) {
+		err := command.Decode(&value)
+		return value, err
+	}})
+	const ids = `[9223372036854775807,{"id":18446744073709551615}]`
+	const batch = `{"after":0,"commands":[{"index":1,"timestamp":"2030-01-01T00:00:00.000Z","command":` + ids + `}]}`
+	equal(t, ask(hooks, "POST", "apply", batch), `200 {"results":[`+ids+`]}`)
+}
+
+const atStart = `200 {"machine":{"deterministic":true,"digest":false,"version":1},"position":0}`
+
+func TestHooksAreDeterministicUnlessTheyOptOut(t *testing.T) {
 	plain := hooksWith(rs.HooksOptions{})
-	equal(t, ask(plain, "GET", "position", ""), `200 {"position":0}`)
+	equal(t, ask(plain, "GET", "position", ""), atStart)
 	fails(t, ask(plain, "GET", "digest", ""), "404", "no such hook")
-	described := ask(hooksWith(rs.HooksOptions{Version: 3}), "GET", "position", "")
+	described := ask(hooksWith(rs.HooksOptions{Version: 3, Nondeterministic: true}), "GET", "position", "")
 	equal(t, described, `200 {"machine":{"deterministic":false,"digest":false,"version":3},"position":0}`)
 }
 
@@ -67,7 +89,7 @@ func TestNothingIsAppliedOfABatchWithALaterVersion(t *testing.T) {
 	const rest = `"term":1,"timestamp":"2030-01-01T00:00:00.000Z"`
 	hooks := hooksWith(rs.HooksOptions{Version: 2})
 	fails(t, ask(hooks, "POST", "apply", fmt.Sprintf(batch, rest, 3)), "503", "Deploy")
-	equal(t, ask(hooks, "GET", "position", "")[4:], `{"machine":{"deterministic":false,"digest":false,"version":2},"position":0}`)
+	equal(t, ask(hooks, "GET", "position", "")[4:], `{"machine":{"deterministic":true,"digest":false,"version":2},"position":0}`)
 	equal(t, ask(hooks, "POST", "apply", fmt.Sprintf(batch, rest, 2)), `200 {"results":[1,2]}`)
 }
 

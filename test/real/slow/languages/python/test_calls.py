@@ -223,8 +223,10 @@ class Asyncio(Case):
                 applied.append((command, asyncio.get_running_loop() is loop, entry.timestamp.utcoffset()))
                 return len(applied)
 
-            hooks = AsyncHooks(apply, leadership=changes.put)
-            async with start_sidecar(app_port=await hooks.listen(0)) as sidecar:
+            secret = f"whsec_{'test' * 8}"
+            hooks = AsyncHooks(apply, leadership=changes.put, secret=secret)
+            async with start_sidecar(app_port=await hooks.listen(0), secret=secret) as sidecar:
+                self.assertEqual(sidecar.secret, secret)
                 while (await changes.get()).event != "acquired":
                     pass
                 raft = sidecar.client

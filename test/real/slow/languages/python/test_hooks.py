@@ -1,20 +1,26 @@
-"""What the hooks answer to a sidecar: versions, digests, the text of results, and snapshots."""
+"""What the hooks answer to a sidecar: versions, digests, the text of results, snapshots, and several processes."""
 
 import collections
 import contextlib
 import http.client
 import json
 import math
+import multiprocessing
+import socket
+import socketserver
 import tempfile
+import threading
 from datetime import date
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from unittest import TestCase as Case
 
+from raft_sidecar import Sidecar
 from raft_sidecar.hooks import Hooks
 
 
 class Application:
     def __init__(self, case, apply=lambda command, entry: entry.version, **options):
-        hooks = Hooks(apply, on_error=lambda *_: None, **options)
+        hooks = Hooks(apply, secret=False, on_error=lambda *_: None, **options)
         self.port = hooks.listen(0)
         case.addCleanup(hooks.close)
 
@@ -24,6 +30,9 @@ class Application:
             answer = connection.getresponse()
             self.headers = answer.headers
             return answer.status, answer.read().decode()
+
+    def position(self):
+        return json.loads(self.ask("GET", "position")[1])["position"]
 
     def deliver(self, *fields):
         common = {"term": 1, "timestamp": "2030-01-01T00:00:00.000Z"}
@@ -36,14 +45,24 @@ class Machine(Case):
         versions = [{"version": version} for version in (0, 2**31, 2.0, "2", True)]
         for options in (*versions, {"deterministic": "yes"}, {"digest": True}):
             with self.subTest(options), self.assertRaisesRegex((TypeError, ValueError), ": give "):
-                Hooks(print, **options)
+                Hooks(print, secret=False, **options)
 
-    def test_only_an_application_with_an_option_describes_itself(self):
+    def test_hooks_are_deterministic_unless_they_opt_out(self):
         plain = Application(self)
-        self.assertEqual(plain.ask("GET", "position"), (200, '{"position":0}'))
+        machine = '{"version":1,"deterministic":true,"digest":false}'
+        self.assertEqual(plain.ask("GET", "position"), (200, f'{{"position":0,"machine":{machine}}}'))
         self.assertEqual(plain.ask("GET", "digest")[0], 404)
-        machine = json.loads(Application(self, version=3).ask("GET", "position")[1])["machine"]
+        machine = json.loads(Application(self, version=3, deterministic=False).ask("GET", "position")[1])["machine"]
         self.assertEqual(machine, {"version": 3, "deterministic": False, "digest": False})
+
+    def test_an_empty_batch_is_answered_with_the_position(self):
+        self.assertEqual(Application(self).deliver(), (409, '{"position":0}'))
+        self.assertEqual(Application(self, position=lambda: 7).deliver(), (409, '{"position":7}'))
+
+    def test_an_integer_of_64_bits_keeps_its_digits(self):
+        application = Application(self, lambda command, _: command)
+        answer = application.deliver({"command": 2**63 - 1}, {"command": {"id": 2**64 - 1}})
+        self.assertEqual(answer, (200, '{"results":[9223372036854775807,{"id":18446744073709551615}]}'))
 
     def test_nothing_is_applied_of_a_batch_with_a_later_version(self):
         application = Application(self, version=2)
@@ -84,8 +103,8 @@ class Machine(Case):
 
 
 class Snapshots(Case):
-    def snapshot_of(self, state, **options):
-        return Application(self, snapshot=lambda: state, restore=print, **options).ask("POST", "snapshot")
+    def snapshot_of(self, state):
+        return Application(self, snapshot=lambda: state, restore=print).ask("POST", "snapshot")
 
     def test_only_a_state_of_the_announced_length_is_restored(self):
         restored = []
@@ -101,9 +120,9 @@ class Snapshots(Case):
                 self.assertIn(f" {len(state)} bytes have arrived, but raft-length is 5.", text)
         for length in ("", "five", "-5"):
             self.assertIn("raft-length is not a number", put(length, b"state")[1])
-        self.assertEqual((restored, application.ask("GET", "position")[1]), ([], '{"position":0}'))
+        self.assertEqual((restored, application.position()), ([], 0))
         self.assertEqual([put("5", b"state")[0], put("5", iter([b"st", b"ate"]))[0], put("0", b"")[0]], [204] * 3)
-        self.assertEqual((restored, application.ask("GET", "position")[1]), ([b"st", b"st", b""], '{"position":7}'))
+        self.assertEqual((restored, application.position()), ([b"st", b"st", b""], 7))
 
     def test_the_answers_forbid_compression(self):
         application = Application(self, snapshot=dict, restore=print)
@@ -114,11 +133,6 @@ class Snapshots(Case):
         application = Application(self, snapshot=lambda: iter((b"st", b"ate")), restore=print)
         self.assertEqual(application.ask("POST", "snapshot", None, {"raft-end": "END"}), (200, "state"))
         self.assertEqual((application.headers["content-length"], application.headers["raft-end"]), ("5", None))
-
-    def test_an_application_that_does_not_describe_itself_keeps_its_number_keys_unless_two_collide(self):
-        self.assertEqual(self.snapshot_of({"seats": {7: "ada"}}), (200, '{"seats":{"7":"ada"}}'))
-        status, body = self.snapshot_of({7: "ada", "7": "bob"})
-        self.assertEqual((status, "state has the key 7" in body), (500, True))
 
     def test_a_value_that_json_would_lose_fails_with_its_path(self):
         class Ledger(list):
@@ -138,7 +152,7 @@ class Snapshots(Case):
             (cycle, "state[0] contains itself"),
         ):
             with self.subTest(message):
-                status, body = self.snapshot_of(state, deterministic=True)
+                status, body = self.snapshot_of(state)
                 self.assertEqual(status, 500)
                 self.assertIn(message, body)
 
@@ -170,3 +184,80 @@ class Snapshots(Case):
                 answer = connection.getresponse()
                 self.assertEqual(application.deliver({}), (200, '{"results":[1]}'))
                 self.assertEqual(answer.read()[size - 1 :], b"\0")
+
+
+class ForkingServer(socketserver.ForkingMixIn, HTTPServer):
+    pass
+
+
+class SharingServer(HTTPServer):
+    def server_bind(self):
+        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+        super().server_bind()
+
+
+def in_fork(work):
+    """Returns the text of what `work` returns or raises."""
+
+    def run():
+        try:
+            sending.send(str(work()))
+        except Exception as error:
+            sending.send(str(error))
+
+    receiving, sending = multiprocessing.Pipe(duplex=False)
+    child = multiprocessing.get_context("fork").Process(target=run)
+    with receiving:
+        with sending:
+            child.start()
+        child.join()
+        return receiving.recv()
+
+
+class Processes(Case):
+    def serve(self, kind, answer):
+        server = kind(("127.0.0.1", 0), type("Handler", (BaseHTTPRequestHandler,), {"do_GET": answer}))
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        return server.server_port
+
+    def mounted(self, kind, **options):
+        hooks = Hooks(print, secret=False, **options)
+        self.addCleanup(hooks.close)
+        port = self.serve(kind, lambda request: hooks.handle(request))
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port)) as connection:
+            connection.request("GET", "/raft/position")
+            answer = connection.getresponse()
+            return answer.status, "Run one process" in answer.read().decode()
+
+    def test_a_state_in_memory_is_refused_in_a_server_that_forks_or_shares_its_port(self):
+        self.assertEqual(self.mounted(HTTPServer), (200, False))
+        for kind in (ForkingServer, SharingServer):
+            self.assertEqual(self.mounted(kind), (503, True))
+            self.assertEqual(self.mounted(kind, position=lambda: 0), (200, False))
+
+    def test_a_second_worker_cannot_listen_on_the_same_port(self):
+        port = Application(self).port
+        self.assertIn("in use", in_fork(lambda: Hooks(print, secret=False).listen(port)))
+
+    def test_the_barrier_fails_in_a_fork_that_has_a_copy_of_the_state_unless_that_fork_serves_the_hooks(self):
+        def answer(request):
+            request.wfile.write(b'HTTP/1.1 200 OK\r\ncontent-length: 11\r\nconnection: close\r\n\r\n{"index":7}')
+
+        url = f"http://127.0.0.1:{self.serve(HTTPServer, answer)}"
+
+        def barrier():
+            with Sidecar(url) as raft:
+                return raft.barrier().index
+
+        Application(self, position=lambda: 0)
+        self.assertEqual(in_fork(barrier), "7")
+        hooks = Hooks(print, secret=False)
+        self.addCleanup(hooks.close)
+        self.assertEqual(in_fork(lambda: hooks.listen(0) and barrier()), "7")
+        hooks.listen(0)
+        self.assertIn("this fork has a stale copy", in_fork(barrier))
+        self.assertEqual(barrier(), 7)
+        hooks.close()
+        self.assertEqual(in_fork(barrier), "7")

@@ -39,8 +39,8 @@ type args struct {
 	PageSize, Slots, Version, Attempts                   int
 	Priority                                             *int
 	IfMatch                                              *int64
-	Again                                                *bool
-	Session, IfNoneMatch, Invalid, KeepSteps             bool
+	Again, Strict                                        *bool
+	Session, IfNoneMatch, Invalid, KeepSteps, Force      bool
 	Options, Settings                                    options
 	Filter                                               raftsidecar.JobFilter
 	Job                                                  *raftsidecar.AddJob

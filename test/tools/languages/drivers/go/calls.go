@@ -122,11 +122,22 @@ func call(ctx context.Context, r request) (any, error) {
 		return raftsidecar.Propose[any](ctx, raft, a.Command, a.proposeOptions())
 	case "proposeBatch":
 		return raftsidecar.ProposeBatch[any](ctx, raft, a.Commands, a.proposeOptions())
-	case "barrierDelivered":
-		position, err := raft.BarrierDelivered(ctx)
-		return map[string]int64{"position": position}, err
-	case "skipStrict":
-		return nil, raft.SkipStrict(ctx, a.Index)
+	case "barrier":
+		if string(a.Wait) == `"delivered"` {
+			position, err := raft.BarrierDelivered(ctx)
+			return map[string]int64{"position": position}, err
+		}
+		barrier := raft.Barrier
+		if string(a.Wait) == `"applied"` {
+			barrier = raft.BarrierApplied
+		}
+		index, err := barrier(ctx)
+		return map[string]int64{"index": index}, err
+	case "skip":
+		if a.Strict != nil && !*a.Strict {
+			return nil, raft.SkipNonStrict(ctx, a.Index)
+		}
+		return nil, raft.Skip(ctx, a.Index, a.Force)
 	}
 	return nil, errors.New("There is no call " + r.Call)
 }
