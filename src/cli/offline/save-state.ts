@@ -15,6 +15,8 @@ export async function saveState({ path, verified }: CheckedBackup, target: strin
     const part = await decodePart(source.application())
     if (part === null || part.origin === 'none')
       throw usageError(`${cannot}: the backup has no state of an application. Leave out --state`)
+    if (part.origin === 'empty')
+      throw usageError(`${cannot}: the backup has commands instead of a state. Leave out --state`)
     if (part.later !== undefined) {
       const why =
         'this file is from `restore --until` or `recover`, and holds an earlier state with the commands after it'

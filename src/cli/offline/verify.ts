@@ -6,8 +6,7 @@ import { nodeName } from '../../server/raft/configuration.ts'
 import { logFileNamed } from '../../server/recovery/backups/log-file.ts'
 import { checkBackup, checkContents } from '../../server/recovery/check-backup.ts'
 import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
-import { doubtAboutState } from '../../server/storage/snapshots/application-part.ts'
-import { hasApplicationState } from '../../server/storage/snapshots/snapshot-file.ts'
+import { encodingWarning, tryDecodePart } from '../../server/storage/snapshots/application-part.ts'
 import { OpenSnapshot } from '../../server/storage/snapshots/stored-snapshot.ts'
 import { jobStates } from '../../server/store/commands/job-changes.ts'
 import type { Queue } from '../../server/store/jobs/queue.ts'
@@ -18,6 +17,12 @@ import { columns } from '../terminal.ts'
 import { watchHeap } from './heap.ts'
 import { saveState } from './save-state.ts'
 
+const applicationTexts = {
+  instance: 'has its state here; only its checksums are verified',
+  empty: 'has all its commands here, which a restore replays',
+  none: 'has no state here',
+}
+
 export async function verify(file: string, { state }: { readonly state?: string }): Promise<Printed> {
   if (logFileNamed('', basename(file)) !== null || (await stat(file).catch(() => null))?.isDirectory())
     throw usageError(
@@ -27,7 +32,9 @@ export async function verify(file: string, { state }: { readonly state?: string 
   const store = await checkContents(nodeDisk, backup, watchHeap())
   if (state !== undefined) await saveState(backup, state)
   const opened = await OpenSnapshot.open(nodeDisk, backup.path, backup.verified)
-  const doubt = await doubtAboutState(opened.application()).finally(() => opened.close())
+  const part = await tryDecodePart(opened.application()).finally(() => opened.close())
+  const origin = part === null ? 'none' : (part?.origin ?? 'instance')
+  const doubt = part?.state.encoding === undefined ? null : encodingWarning(part.state.encoding)
   const { lastIncluded, timestampMs, configuration } = backup.verified.metadata
   const queues = store.queues.all().map(describeQueue)
   const json = {
@@ -38,7 +45,8 @@ export async function verify(file: string, { state }: { readonly state?: string 
     sizeBytes: backup.verified.file.sizeBytes,
     clusterVersion: store.version,
     members: configuration.configuration.members.map(({ id }) => nodeName(id)),
-    hasApplicationState: hasApplicationState(backup.verified),
+    hasApplicationState: origin !== 'none',
+    ...(origin === 'empty' && { replaysCommands: true }),
     ...(doubt && { doubt }),
     keys: store.values.size,
     schedules: store.schedules.size,
@@ -48,7 +56,7 @@ export async function verify(file: string, { state }: { readonly state?: string 
     'Last entry': `${json.index} of term ${json.term}, written at ${json.timestamp}`,
     Size: `${json.sizeBytes} bytes`,
     Cluster: `version ${json.clusterVersion}, with ${json.members.join(', ')}`,
-    Application: json.hasApplicationState ? 'has its state here; only its checksums are verified' : 'has no state here',
+    Application: applicationTexts[origin],
     ...(state !== undefined && { State: `written to ${state}` }),
     Keys: json.keys,
     Schedules: json.schedules,

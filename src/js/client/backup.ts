@@ -13,7 +13,7 @@ export interface SnapshotOptions {
 
 export type Snapshot = SnapshotResponse & {
   /**
-   * What the snapshot lacks, such as the state of an application without a snapshot hook. Null when it lacks nothing.
+   * What the snapshot lacks, such as the application's state. Null when it lacks nothing.
    */
   readonly warning: string | null
 }

@@ -1,7 +1,7 @@
 // The state before the first command of a cluster, as a snapshot holds it.
 
 import type { StoredSnapshot } from '../node/ports.ts'
-import { encodePart } from '../storage/snapshots/application-part.ts'
+import { encodeEmptyPart } from '../storage/snapshots/application-part.ts'
 import { encodeStore, type NextTurn } from '../store/snapshot.ts'
 import { Store } from '../store/store.ts'
 
@@ -9,9 +9,6 @@ import { Store } from '../store/store.ts'
 export function emptyState(nextTurn: NextTurn): Pick<StoredSnapshot, 'store' | 'application'> {
   return {
     store: () => encodeStore(new Store(() => '', null).copy(), nextTurn),
-    application: () => encodePart({ state: { position: 0, body: nothing() }, results: [] }),
+    application: encodeEmptyPart,
   }
 }
-
-/** Yields no chunks, as the body of an empty application state. */
-async function* nothing(): AsyncGenerator<never> {}

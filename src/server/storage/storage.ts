@@ -5,6 +5,8 @@
 import assert from 'node:assert/strict'
 import { type FatalError, StorageFullError } from '../base/errors.ts'
 import type {
+  BackupCommands,
+  BackupFile,
   CommitState,
   DiskRoom,
   FileAccidents,
@@ -38,6 +40,7 @@ import { isPastName, noRoomName } from './log/past-segments.ts'
 import { type TornTail, tornTailOf } from './log/recover-log.ts'
 import { logIdentity } from './log/segment.ts'
 import { type Identity, type Metafile, metafileFormat } from './small-files/metafile.ts'
+import { encodeWithCommands } from './snapshots/command-backup.ts'
 import { readKeptCommands } from './snapshots/kept-commands.ts'
 import { SnapshotStore } from './snapshots/snapshot-store.ts'
 
@@ -394,6 +397,10 @@ export class DurableStorage implements Storage {
   async openFirstSnapshot(): Promise<StoredSnapshot | null> {
     this.#checkOpen('open the first snapshot')
     return (await this.#snapshots.find(this.identity.after.index)?.open()) ?? null
+  }
+
+  withCommands(stored: StoredSnapshot, commands: BackupCommands): Promise<BackupFile> {
+    return encodeWithCommands(this.identity.cluster, stored, commands)
   }
 
   /** Protects the newest snapshot within these indexes from removal until the next call. Returns its index or null. */

@@ -4,6 +4,8 @@ import type { NodeOptions } from '../../../src/server/node/node.ts'
 import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
 import type {
   ApplicationResult,
+  BackupCommands,
+  BackupFile,
   Clock,
   DeliveryEvents,
   DeliverySource,
@@ -178,6 +180,14 @@ export class FakeStorage implements Storage {
 
   async keptCommands(): Promise<null> {
     return null
+  }
+
+  /** Appends the records of the commands to the snapshot's bytes. */
+  async withCommands(_stored: StoredSnapshot, { commands }: BackupCommands): Promise<BackupFile> {
+    const pieces: Uint8Array[] = [this.shelf.bytes]
+    for await (const { record } of commands()) pieces.push(record)
+    const bytes = Buffer.concat(pieces)
+    return { sizeBytes: bytes.length, read: async (into, position) => bytes.copy(into, 0, position) }
   }
 
   lastBeyond(): number {

@@ -41,6 +41,7 @@ export interface KitSetup {
   /** The entry before the first one of the log. The default is the last entry of the snapshot. */
   readonly base?: EntryId
   readonly hasApplication?: boolean
+  readonly beginning?: NodeOptions['beginning']
   /** The newest cluster version that the node supports. */
   readonly version?: number
   readonly snapshots?: Partial<NodeOptions['snapshots']>
@@ -87,6 +88,7 @@ export class NodeKit {
     this.node = createNode({
       incarnation: '0011223344556677',
       joinedIndex: 0,
+      ...(setup.beginning && { beginning: setup.beginning }),
       discovery: setup.discovery ?? testSettings.discovery,
       run: { number: setup.run ?? 1, id: '8899aabbccddeeff', former: [] },
       knownPeers: { load: () => setup.knownPeers ?? new Map(), save: async () => {} },

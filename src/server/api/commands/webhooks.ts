@@ -191,7 +191,7 @@ export const webhooks = {
     post: hook('onSnapshot', 'Return the state of the application', {
       target: '{APP_URL}/snapshot',
       description:
-        'Without this hook, the log is never shortened, because it is the only copy of the state, and backups lack the state.',
+        'Without this hook, the log is never shortened, because it is the only copy of the state, and each backup holds every command.',
       headers: { 'raft-end': 'A random ASCII text, with which the application can prove that its state is complete' },
       answers: {
         200: {

@@ -13,6 +13,7 @@ import type { SnapshotFile } from '../ports.ts'
 import type { CoreWith } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 import { whyNoSnapshotIsTaken } from '../shared/gate.ts'
+import { type Uses as BackupUses, hasAllCommands } from './command-backup.ts'
 import { compactionTarget, thresholdBytes } from './log-limits.ts'
 import { ReusablePart } from './reusable-part.ts'
 import type { SnapshotTurns } from './snapshot-turns.ts'
@@ -21,7 +22,8 @@ import { viewOf } from './snapshots.ts'
 type Uses = CoreWith<
   'beginning' | 'enqueue' | 'fail' | 'gate' | 'kept' | 'nextTurn' | 'raft' | 'state' | 'store',
   'clock' | 'delivery' | 'listener' | 'observer' | 'storage' | 'transport'
->
+> &
+  BackupUses
 
 /**
  * A snapshot above this size waits until the log has grown by its size. Otherwise a large store would be written again
@@ -112,12 +114,12 @@ export class SnapshotTaker implements Duty {
     return this.#turns.report(this.#taking !== null)
   }
 
-  /** What the snapshots lack, as a sentence. Null when the newest one holds everything, and before the first one. */
+  /** What a backup of the newest snapshot lacks, as a sentence. Null when it lacks nothing, and before the first one. */
   get lack(): string | null {
-    if (!this.#lacksApplicationState) return null
+    if (!this.#lacksApplicationState || hasAllCommands(this.#core)) return null
     if (!this.#isHookMissing)
       return 'The newest snapshot does not hold the state of the application. The node asks for that state after the next write'
-    return 'Snapshots and backups do not hold the state of the application, because it has no snapshot hook: add the hook, or back up the application separately'
+    return 'Snapshots and backups do not hold the state of the application, because it has no snapshot hook, and this node does not have all its commands: add the hook, or back up the application separately'
   }
 
   /** Whether this node has an application, but the newest snapshot does not hold its state. */

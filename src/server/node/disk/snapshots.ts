@@ -7,14 +7,16 @@ import type { SnapshotToSend } from '../../raft/work.ts'
 import type { OpenBackup, SnapshotView } from '../contract.ts'
 import { testify } from '../members/forks.ts'
 import type { SnapshotAck } from '../peer-messages.ts'
-import type { SnapshotFile, StoredSnapshot } from '../ports.ts'
+import type { BackupFile, SnapshotFile, StoredSnapshot } from '../ports.ts'
 import type { CoreWith } from '../shared/core.ts'
+import { type Uses as BackupUses, hasAllCommands, withCommands } from './command-backup.ts'
 import { SnapshotSender } from './snapshot-sender.ts'
 
 type Uses = CoreWith<
   'enqueue' | 'fail' | 'gate' | 'members' | 'raft' | 'state',
-  'clock' | 'observer' | 'storage' | 'transport'
->
+  'clock' | 'delivery' | 'observer' | 'storage' | 'transport'
+> &
+  BackupUses
 
 type SnapshotChoice = (to: NodeId) => 'held' | 'newest'
 
@@ -160,10 +162,14 @@ export class Snapshots {
     }
     if (stored === null)
       throw new SnapshotError('snapshot-failed', 'Cannot open the snapshot: it was removed meanwhile. Try again')
+    const { sizeBytes, read } = await this.#backupOf(stored).catch(async (error: unknown) => {
+      await stored.close()
+      throw report(error)
+    })
     return {
-      snapshot: viewOf(stored.file),
+      snapshot: { ...viewOf(stored.file), sizeBytes },
       read: (into, position) =>
-        stored.read(into, position).then(
+        read(into, position).then(
           (count) => {
             if (gate.hasClosedSince(ticket)) throw new SnapshotError(...gate.refusal('finish the backup'))
             return count
@@ -174,6 +180,13 @@ export class Snapshots {
         ),
       close: () => stored.close(),
     }
+  }
+
+  /** Returns the snapshot's file. If it lacks the state of hooks, adds their commands while this node has them all. */
+  async #backupOf(stored: StoredSnapshot): Promise<BackupFile> {
+    const lacksState = this.#core.options.delivery !== null && stored.applicationBytes === 0
+    if (lacksState && hasAllCommands(this.#core)) return await withCommands(this.#core, stored)
+    return { sizeBytes: stored.file.sizeBytes, read: (into, position) => stored.read(into, position) }
   }
 
   stop(): void {

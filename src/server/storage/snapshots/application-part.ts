@@ -8,7 +8,7 @@
 // The first snapshot of a restored or recovered cluster also has `kept` in its head, and ends with the old cluster's
 // commands. With an application state, the head has version 2 and
 // `"later":{"through":57,"version":1,"stateBytes":900}`. Without one, it has version 1 and position 0, which release
-// 0.8 takes for an empty part.
+// 0.8 takes for an empty part. A backup of hooks without snapshots has version 2, an empty state, and all commands.
 //
 // If the state came with a Content-Encoding, the head names it, as in `"encoding":"gzip"`.
 //
@@ -105,6 +105,11 @@ export function encodePart({
   }
 }
 
+/** Encodes the part of an application that has had no command. */
+export async function* encodeEmptyPart(): AsyncGenerator<Uint8Array> {
+  yield* encodeHead({ position: 0 }, [])
+}
+
 /**
  * Encodes the application's part of the first snapshot of a restored or recovered cluster. The state is copied from
  * `state.bytes`, the part of an earlier snapshot.
@@ -112,7 +117,7 @@ export function encodePart({
 export async function* encodeFirstPart(given: {
   readonly state: { readonly bytes: () => AsyncIterable<Uint8Array>; readonly version: number } | null
   readonly results: readonly KeptResult[]
-  readonly kept: KeptHead & { readonly commands: AsyncIterable<Entry> }
+  readonly kept: KeptHead & { readonly commands: AsyncIterable<Entry> | readonly Entry[] }
 }): AsyncGenerator<Uint8Array> {
   const { state, results } = given
   const { commands, ...kept } = given.kept

@@ -69,14 +69,23 @@ test('an application that offers no snapshots keeps the log whole, and the statu
   const kit = await applied(10)
   kit.delivery.state = async () => null
   const { index, warning } = await kit.finish(kit.node.takeSnapshot())
-  assert.equal(index, 10)
-  assert.match(warning ?? '', /do not hold the state of the application/)
+  assert.deepEqual([index, warning], [10, null])
   const backup = await kit.finish(kit.node.openBackup())
-  assert.equal(backup.snapshot.warning, warning)
+  assert.equal(backup.snapshot.warning, null)
+  assert.ok(backup.snapshot.sizeBytes > kit.storage.shelf.bytes.length, 'the backup has the commands')
   await backup.close()
   await kit.advance(tickMs)
   assert.deepEqual([kit.storage.hasApplicationState, kit.storage.compacted], [false, []])
   assert.match(kit.node.status().compactionBlocked ?? '', /offers no snapshots.* keeps all 10 entries/)
+})
+
+test('the backup of an application without snapshots warns if the cluster began without its earlier commands', async () => {
+  const kit = await applied(10, { beginning: { index: 0, isEmpty: false } })
+  kit.delivery.state = async () => null
+  const { snapshot, close } = await kit.finish(kit.node.openBackup())
+  assert.match(snapshot.warning ?? '', /do not hold the state of the application/)
+  assert.equal(snapshot.sizeBytes, kit.storage.shelf.bytes.length)
+  await close()
 })
 
 test('a node without an application takes snapshots of its store, and compacts the log', async () => {
