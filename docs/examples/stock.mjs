@@ -50,7 +50,6 @@ const replaceAll = db.transaction((rows, position) => {
 }).immediate
 
 const hooks = createHooks({
-  deterministic: true,
   position: () => getPosition()[0]?.position ?? 0,
   applyBatch: db.transaction((commands) => {
     const results = commands.map(({ command }) => apply(command))

@@ -265,6 +265,9 @@ const impure =
 /** `raft/` is synchronous. `store/` is not, because its snapshots yield to other work. */
 const asynchronous = /(?<![.\w$])(?:Promise|async|await)\b(?!\??:)/g
 
+/** The one file of another folder that `listener/` imports. It keeps the same rules. */
+const sharedWithListener = 'src/js/client/exact-json.ts'
+
 /** `listener/` also runs in serverless runtimes, which lack these globals of Node.js. */
 const nodeGlobals = /(?<![.\w$])(?:Buffer|NodeJS|process|global|require|setImmediate)\b(?!\??:)/g
 
@@ -301,7 +304,7 @@ export function checkFile(file: string, source: string, routeFiles: readonly str
     const found = [...linesWith(source, impure), ...(folder === 'raft' ? linesWith(source, asynchronous) : [])]
     for (const { line, text } of found) add(line, `${folder}/ is pure: pass ${text} in, or return work for the caller`)
   }
-  if (folder === 'listener')
+  if (folder === 'listener' || file === sharedWithListener)
     for (const { line, text } of linesWith(source, nodeGlobals))
       add(line, `listener/ uses only Web APIs, and not ${text}`)
   if (
@@ -333,7 +336,8 @@ function checkEverywhere(file: string, { specifier, names }: Import, target: str
 
 function checkFolder(file: string, from: string, imported: Import, target: string | null): string | null {
   const { specifier, typeOnly, names } = imported
-  if (from === 'listener' && folderOf(target ?? '') !== from)
+  if (from === 'listener' && target === sharedWithListener) return null
+  if ((from === 'listener' || file === sharedWithListener) && folderOf(target ?? '') !== 'listener')
     return `listener/ uses only Web APIs: it imports only its own files, and not ${specifier}`
   if (target === null) {
     if (pureFolders.includes(from))

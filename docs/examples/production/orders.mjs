@@ -17,7 +17,6 @@ const raft = createClient()
 
 let orders = new Map()
 const hooks = createHooks({
-  deterministic: true,
   apply(command) {
     const { id, item } = Object(command)
     if (typeof id !== 'string' || typeof item !== 'string') return 'invalid'

@@ -1,7 +1,5 @@
 // JSON in which numbers keep their digits. JSON.parse rounds integers beyond 2^53, so several ids could become the
-// same.
-
-import { randomUUID } from 'node:crypto'
+// same. The listener imports this file, so it uses only Web APIs.
 
 /** How to read and write JSON. `JSON` itself is one way, and packages such as `lossless-json` offer others. */
 export interface Json {
@@ -19,7 +17,7 @@ let marking: { readonly mark: string; readonly marked: RegExp } | undefined
  */
 function marks(): NonNullable<typeof marking> {
   if (marking === undefined) {
-    const mark = `${randomUUID()}:`
+    const mark = `${crypto.getRandomValues(new Uint32Array(4)).join('x')}:`
     marking = { mark, marked: new RegExp(`"${mark}([^"]+)"`, 'g') }
   }
   return marking
@@ -82,4 +80,22 @@ export const exactJson: Json = {
       return withBigints.stringify(value)
     }
   },
+}
+
+/** Whether a number would change the digits of this integer. It would for 2^53 + 1, but not for 1800000000000000000. */
+export function needsBigint(integer: string | bigint): boolean {
+  return /^-?\d{16,}$/.test(String(integer)) && String(Number(integer)) !== String(integer)
+}
+
+const whereRounded = createJson(
+  (digits) => (needsBigint(digits) ? BigInt(digits) : undefined),
+  () => undefined,
+)
+
+/** An integer is a bigint only if a number would change its digits. So a number that JavaScript wrote stays one. */
+export const unroundedJson: Json = {
+  // Times in microseconds have sixteen digits too, and stay on the fast way.
+  parse: (text) =>
+    sixteenDigits.test(text) && text.match(/\d{16,}/g)?.some(needsBigint) ? whereRounded.parse(text) : JSON.parse(text),
+  stringify: exactJson.stringify,
 }

@@ -2,13 +2,14 @@
 // calls. It keeps the contract: commands in order and once each, results, rejected commands, signatures, and no
 // snapshot in the middle of a batch.
 
+import cluster from 'node:cluster'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { finished } from 'node:stream/promises'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
 import { secretOfEnvironment } from './credential.ts'
-import { exactJson, type Json } from './exact-json.ts'
+import { type Json, unroundedJson } from './exact-json.ts'
 import { beginDigestKey, sendDigestLater } from './hooks/background-digest.ts'
 import { readBatch } from './hooks/batch.ts'
 import { closeLast, liftTimeLimit } from './hooks/connections.ts'
@@ -27,8 +28,8 @@ import {
 } from './hooks/machine.ts'
 import { jsonReply, problem, Refusal, type Reply, sendReply } from './hooks/reply.ts'
 import { SerialQueue } from './hooks/serial-queue.ts'
-import { missingSecretWarning, SignatureCheck } from './hooks/signature.ts'
-import { outgoing, RestoredState, sendParts } from './hooks/state.ts'
+import { SignatureCheck, type SignedHook } from './hooks/signature.ts'
+import { outgoing, RestoredState, sendParts, stateJson } from './hooks/state.ts'
 import { isVersion, versionRange } from './version.ts'
 
 export { exactJson, type Json } from './exact-json.ts'
@@ -66,7 +67,7 @@ export type HooksOptions = OtherOptions &
 interface OtherOptions extends CapabilityOptions {
   /**
    * Returns the index of the last command that the state contains. Store that index in the same transaction as the
-   * state. Omit `position` if the state is in memory and starts empty.
+   * state. Omit `position` if the state is in memory and starts empty. Only one process can then serve the hooks.
    */
   readonly position?: () => number | Promise<number>
   /**
@@ -93,17 +94,15 @@ interface OtherOptions extends CapabilityOptions {
    * The node's `APP_SECRET`, which signs its requests. Give both the old and the new secret while you rotate it.
    * Default: the environment variable or the systemd credential of that name.
    *
-   * Without a secret, signatures are not checked. Any program on this machine can then apply commands, or replace the
-   * whole state.
+   * A missing secret throws. `null` lets any program on this machine read and replace the state.
    */
-  readonly secret?: string | readonly string[]
+  readonly secret?: string | readonly string[] | null | undefined
   /**
-   * Parses commands and serializes results. By default, integers beyond 2^53 are rounded in commands, and a bigint in a
-   * result keeps its digits. Give `exactJson` to get such integers as bigints. Use the same value on all instances, so
-   * that their states stay equal.
+   * Reads and writes commands, results and a snapshot that is sent as JSON. By default, an integer is a bigint if a
+   * number would change its digits. Any other bigint in the state, such as `5n`, fails the snapshot.
    *
-   * The option also applies to a snapshot that is sent as JSON. Without it, a bigint in the state fails the snapshot.
-   * `exactJson` restores an integer as a bigint only beyond 2^53, so `5n` comes back as `5`.
+   * `JSON` rounds such integers. With `exactJson`, every integer beyond 2^53 is a bigint, and `5n` is restored as `5`.
+   * Use the same value on all instances.
    */
   readonly json?: Json
   /** The largest request that the hooks accept. Default: 32 MiB, which fits every batch that a node sends. */
@@ -139,6 +138,9 @@ export interface Hooks {
 /** Null when the response is already written, or when the sender is gone. */
 type Hook = (request: IncomingMessage, response: ServerResponse) => Promise<Reply | null>
 
+const oneProcess = 'A state in memory needs one process: call hooks.listen() in only one, and read the state only there'
+const mountedInWorker = `Cannot serve the hooks on a port that workers of node:cluster or PM2 share. ${oneProcess}`
+
 const known: Readonly<Record<keyof HooksOptions, true>> = {
   apply: true,
   applyBatch: true,
@@ -161,14 +163,13 @@ const known: Readonly<Record<keyof HooksOptions, true>> = {
  * Each instance needs a state of its own, because every instance applies every command. For a database that instances
  * share, use `createListener` of `raft-sidecar/listener`.
  *
- * Throws TypeError for options that are invalid or contradict each other.
+ * Throws TypeError for a missing secret, and for options that are invalid or contradict each other.
  */
 export function createHooks(options: HooksOptions): Hooks {
   const { position = null, snapshot, restore, leadership, maxBodyBytes = 32 * 1024 * 1024 } = options
   const { apply = null, applyBatch = null, onError = (error: unknown) => console.error(error) } = options
   const { version = 1, digest, secret = secretOfEnvironment() } = options
-  const format = options.json ?? { stringify: exactJson.stringify, parse: JSON.parse }
-  const stateFormat = options.json ?? JSON
+  const { json: format = unroundedJson, json: stateFormat = stateJson } = options
   refuseUnknown('createHooks', options, known)
   if ((apply === null) === (applyBatch === null)) throw new TypeError('Give either `apply` or `applyBatch`')
   if ((snapshot === undefined) !== (restore === undefined))
@@ -176,22 +177,25 @@ export function createHooks(options: HooksOptions): Hooks {
       'Give both `snapshot` and `restore`, or neither: a snapshot is useless if it cannot be restored',
     )
   const machine = capabilitiesOf(options)
-  const signature = secret === undefined ? null : new SignatureCheck(secret)
-  const delivery = new CommandApplier({ apply, applyBatch, position, json: format, onError })
+  const signature = secret === null ? null : new SignatureCheck(secret)
+  // `JSON` would fail on a bigint in a result, although the command has been applied.
+  const resultFormat = format === JSON ? unroundedJson : format
+  const delivery = new CommandApplier({ apply, applyBatch, position, json: resultFormat, onError })
   const server = createServer(handle)
   const stateQueue = new SerialQueue()
   const leadershipQueue = new SerialQueue()
-  const warnIfSigned = signature === null ? missingSecretWarning() : null
+  // Workers of node:cluster share their ports, and each would get only a part of the commands.
+  const needsOwnPort = position === null && cluster.isWorker
 
   /** The JSON value of a body, after its signature was checked. */
-  async function readJson(request: IncomingMessage): Promise<unknown> {
+  async function readJson(hook: SignedHook, request: IncomingMessage): Promise<unknown> {
     const body = await readHookBody(request, maxBodyBytes)
     if ('value' in body) {
       if (signature !== null) throw bodyConsumed('the signature of the request can no longer be checked')
-      if (options.json !== undefined) throw bodyConsumed('its numbers may be rounded')
+      if (format !== JSON) throw bodyConsumed('its numbers may be rounded')
       return body.value
     }
-    signature?.check(request.headers, body.bytes)
+    signature?.check(hook, request.headers, body.bytes)
     try {
       return format.parse(body.bytes.toString())
     } catch {
@@ -238,7 +242,7 @@ export function createHooks(options: HooksOptions): Hooks {
   const offered: Readonly<Record<string, Readonly<Record<string, Hook>> | null>> = {
     position: {
       GET: (request, response) => {
-        signature?.check(request.headers, '')
+        signature?.check('position', request.headers, '')
         return inTurn(stateQueue, response, async () =>
           jsonReply(200, { position: await delivery.position(), machine: addReport(machine, options[reportKey]?.()) }),
         )
@@ -248,7 +252,7 @@ export function createHooks(options: HooksOptions): Hooks {
     ...(digest !== undefined && {
       digest: {
         GET: (request, response) => {
-          signature?.check(request.headers, '')
+          signature?.check('digest', request.headers, '')
           return inTurn(stateQueue, response, async () => {
             const position = await delivery.position()
             const timeoutMs = Number(request.headers['raft-timeout-ms'])
@@ -264,7 +268,7 @@ export function createHooks(options: HooksOptions): Hooks {
     apply: {
       POST: async (request, response) => {
         // The body is read before its turn, so that a slow request does not delay others.
-        const batch = readBatch(await readJson(request))
+        const batch = readBatch(await readJson('apply', request))
         const newer = batch.commands.find((command) => command.version > version)
         if (newer !== undefined) throw unknownVersion(`apply command ${newer.index}`, newer.version, version)
         return await inTurn(stateQueue, response, async () => {
@@ -288,12 +292,12 @@ export function createHooks(options: HooksOptions): Hooks {
         ? null
         : {
             POST: (request, response) => {
-              signature?.check(request.headers, '')
+              signature?.check('snapshot', request.headers, '')
               return inTurn(stateQueue, response, () => sendSnapshot(snapshot, response))
             },
             PUT: (request, response) => {
               liftTimeLimit(request)
-              signature?.check(request.headers, String(request.headers['raft-position'] ?? ''))
+              signature?.check('restore', request.headers, String(request.headers['raft-position'] ?? ''))
               return inTurn(stateQueue, response, () => restoreSnapshot(restore, request))
             },
           },
@@ -302,7 +306,7 @@ export function createHooks(options: HooksOptions): Hooks {
         ? null
         : {
             POST: async (request, response) => {
-              const change = readLeadership(await readJson(request))
+              const change = readLeadership(await readJson('leadership', request))
               return await inTurn(leadershipQueue, response, async () => {
                 await leadership(change)
                 return { status: 204, body: null }
@@ -312,9 +316,9 @@ export function createHooks(options: HooksOptions): Hooks {
   }
 
   async function answer(hook: Hook, request: IncomingMessage, response: ServerResponse): Promise<void> {
-    warnIfSigned?.(request.headers)
     let reply: Reply | null = null
     try {
+      if (needsOwnPort && Reflect.get(request.socket, 'server') !== server) throw new Refusal(503, mountedInWorker)
       reply = await hook(request, response)
     } catch (error) {
       // The sender is gone, and will send the request again.
@@ -354,11 +358,11 @@ export function createHooks(options: HooksOptions): Hooks {
   return Object.assign(handle, {
     fastify: fastifyPlugin(handle),
     async listen(port: number, host = '127.0.0.1') {
-      // Workers of node:cluster would share the port, and each would get only a part of a machine's commands.
-      await once(
-        reportKey in options ? server.listen({ port, host, exclusive: true }) : server.listen(port, host),
-        'listening',
-      )
+      await once(server.listen({ port, host, exclusive: needsOwnPort }), 'listening').catch((error) => {
+        // A machine gives advice of its own.
+        if (needsOwnPort && error.code === 'EADDRINUSE' && !(reportKey in options)) error.message += `. ${oneProcess}`
+        throw error
+      })
       return (server.address() as AddressInfo).port
     },
     async close() {

@@ -1,5 +1,6 @@
 // Validates the body of a node's request. Unknown fields are accepted, because a later node may add some.
 
+import type { Json } from '../client/exact-json.ts'
 import { Refused } from './http.ts'
 
 export interface ListenerCommand {
@@ -8,7 +9,7 @@ export interface ListenerCommand {
   readonly term: number
   /** ISO 8601. It is the same on every node, so use it instead of a clock. */
   readonly timestamp: string
-  /** Any JSON value, so validate it. Integers beyond 2^53 are rounded. Missing if the command has `bytes`. */
+  /** Any JSON value, so validate it. Missing if the command has `bytes`. */
   readonly command?: unknown
   /** The command in base64, if it was proposed as bytes. */
   readonly bytes?: string
@@ -27,8 +28,8 @@ interface Delivery {
   readonly isMissed: boolean
 }
 
-export function parseDelivery(body: Uint8Array): Delivery {
-  const { after, commands, missed } = Object(parseJson(body))
+export function parseDelivery(body: Uint8Array, json: Json): Delivery {
+  const { after, commands, missed } = Object(parseJson(body, json))
   if (!isIndex(after) || !Array.isArray(commands))
     throw new Refused(400, 'The body is not a batch: it needs the index `after` and the list `commands`')
   let previous = after
@@ -42,9 +43,9 @@ export function parseDelivery(body: Uint8Array): Delivery {
   return { after, commands, isMissed: missed === true }
 }
 
-function parseJson(body: Uint8Array): unknown {
+function parseJson(body: Uint8Array, json: Json): unknown {
   try {
-    return JSON.parse(new TextDecoder().decode(body))
+    return json.parse(new TextDecoder().decode(body))
   } catch {
     throw new Refused(400, 'The body is not JSON')
   }

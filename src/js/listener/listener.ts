@@ -1,20 +1,30 @@
 // What an application imports as `raft-sidecar/listener`: the handler for APP_WEBHOOK_URL. This folder uses only Web
 // APIs, so that it also runs in serverless runtimes.
 
+import { type Json, unroundedJson } from '../client/exact-json.ts'
 import { type ListenerCommand, parseDelivery } from './batch.ts'
 import { commitBatch, type TakeBatch } from './commit.ts'
 import { handlerFor, type ListenerAnswer, type ListenerHandler, Refused, type SidecarRequest } from './http.ts'
+import { secretOfRuntime } from './secret.ts'
 import { signatureVerifier } from './signature.ts'
 
+export { exactJson, type Json } from '../client/exact-json.ts'
 export type { ListenerBatch, SavedPosition, TakeBatch } from './commit.ts'
 export type { ListenerCommand, ListenerHandler }
 
 export type CreateListenerOptions = {
   /**
    * The node's `APP_SECRET`, which signs its requests. During a rotation it holds two secrets, and both are accepted.
-   * A missing secret throws. `null` turns the check off, so that anything that reaches the route can send commands.
+   * Default: the environment variable or the systemd credential of that name.
+   *
+   * A missing secret throws. `null` lets anything that reaches the route send commands.
    */
-  readonly secret: string | readonly string[] | null | undefined
+  readonly secret?: string | readonly string[] | null | undefined
+  /**
+   * Parses commands. By default, an integer is a bigint if a number would change its digits, so write a command with
+   * `exactJson.stringify`. `JSON` rounds such integers.
+   */
+  readonly json?: Json
 } & (
   | {
       /**
@@ -46,11 +56,12 @@ export function createListener(options: CreateListenerOptions): ListenerHandler 
   const given = (['commit', 'each', 'missed'] as const).filter((name) => options?.[name] !== undefined)
   if (!['commit', 'each,missed'].includes(given.join()) || given.some((name) => typeof options[name] !== 'function'))
     throw new TypeError('Give the function `commit` for a database, or the functions `each` and `missed` for a cache')
-  const verify = options.secret === null ? null : signatureVerifier(options.secret)
+  const { secret = secretOfRuntime(), json = unroundedJson } = options
+  const verify = secret === null ? null : signatureVerifier(secret)
 
   return handlerFor(async (request: SidecarRequest): Promise<ListenerAnswer> => {
     if (request.method !== 'POST') throw new Refused(405, 'A listener accepts only POST')
-    const { after, commands, isMissed } = parseDelivery(await (verify ? verify(request) : request.readBody()))
+    const { after, commands, isMissed } = parseDelivery(await (verify ? verify(request) : request.readBody()), json)
     if (options.commit) return await commitBatch(options.commit, after, commands)
     if (isMissed) await options.missed()
     for (const command of commands) await options.each(command)

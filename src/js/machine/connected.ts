@@ -6,6 +6,7 @@ import { within } from '../client/calls/waiting.ts'
 import { type Client, createClient } from '../client/client.ts'
 import { nowMs } from '../client/clock.ts'
 import { ownError } from '../client/error.ts'
+import { unroundedJson } from '../client/exact-json.ts'
 import { clientOptions, commandOptions, limitsOf, OpenCalls } from './calls.ts'
 import { callError, type LogResult, notProposed, tick } from './log-commands.ts'
 import type { CommandOptions, ConnectOptions, ReadOptions } from './types.ts'
@@ -19,8 +20,8 @@ export class Connected {
   #hasBegun = false
 
   constructor(options?: ConnectOptions) {
-    // The default of the client would turn a large number in a result into a bigint.
-    this.#client = createClient({ ...refuseUnknown('connect', options, clientOptions), json: JSON })
+    // The default of the client would turn a number such as 1.8e18 in a result into a bigint.
+    this.#client = createClient({ ...refuseUnknown('connect', options, clientOptions), json: unroundedJson })
   }
 
   async call(name: string, args: unknown, options?: CommandOptions): Promise<unknown> {

@@ -5,6 +5,7 @@ import { types } from 'node:util'
 import { crc32 } from '../../common/checksums.ts'
 import { machineLimits } from '../../common/machine-limits.ts'
 import { type Duration, millisecondsOf } from '../client/changes.ts'
+import { unroundedJson } from '../client/exact-json.ts'
 import type { Contents } from './contents.ts'
 import { jobTextOf } from './job-text.ts'
 import { type DraftOwner, throwLateUse } from './late-use.ts'
@@ -107,7 +108,7 @@ export class Effects {
     if (!Number.isFinite(atMs)) throw new TypeError(`Cannot ${attempt}: its time is not valid.`)
     refuseNonJson(args, attempt, 'args')
     const dueMs = atMs >= this.#nowMs || this.#overdue?.admits(name, atMs) ? atMs : this.#nowMs
-    const timer = { name, dueMs, command, args: JSON.stringify(args) ?? '' }
+    const timer = { name, dueMs, command, args: unroundedJson.stringify(args) ?? '' }
     this.#list.push({ kind: 'set', timer })
   }
 

@@ -8,6 +8,7 @@ import { isTransient } from '../client/calls/retries.ts'
 import type { TransactionChange } from '../client/changes.ts'
 import { nowMs } from '../client/clock.ts'
 import { ownError, SidecarError } from '../client/error.ts'
+import { unroundedJson } from '../client/exact-json.ts'
 import { Chore, idle } from './chore.ts'
 import { markAfter, settledMark, type TracedMark } from './job-origins.ts'
 import { type LogCommand, thrownText } from './log-commands.ts'
@@ -172,7 +173,7 @@ export class JobMover {
 
   /** Null when the key has changed. */
   async #write(modifiedIndex: number, value: TracedMark, jobs: readonly OutboxJob[]): Promise<StoredMark | null> {
-    const adds: readonly TransactionChange[] = jobs.map(({ text }) => JSON.parse(text))
+    const adds = jobs.map(({ text }) => unroundedJson.parse(text) as TransactionChange)
     const { succeeded, results } = await this.#parts.client.transaction({
       if: [{ key: this.#key, modifiedIndex }],
       then: [{ set: this.#key, value }, ...adds],

@@ -12,6 +12,7 @@ import {
 } from '../../common/job-options.ts'
 import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
 import { type Duration, millisecondsOf } from '../client/changes.ts'
+import { unroundedJson } from '../client/exact-json.ts'
 import type { MachineJobOptions } from './types.ts'
 import { refuseNonJson, shortText } from './values.ts'
 
@@ -52,7 +53,7 @@ export function jobTextOf(queue: unknown, data: unknown, given: MachineJobOption
     if (value === undefined) continue
     change[option === 'delay' ? 'at' : option] = checks[option as keyof MachineJobOptions](option, value, nowMs)
   }
-  const text = JSON.stringify(change)
+  const text = unroundedJson.stringify(change) as string
   const sizeBytes = Buffer.byteLength(text)
   if (sizeBytes <= maxJobBytes) return text
   throw new RangeError(

@@ -4,6 +4,7 @@
 import { crc32 } from '../../common/checksums.ts'
 import { largestOf } from '../../common/lists.ts'
 import type { MachineUsage } from '../../common/machine-limits.ts'
+import { unroundedJson } from '../client/exact-json.ts'
 import { type AtomicState, DraftedState, type TryResult } from './atomic-state.ts'
 import { type Contents, freeEmptyOutboxes, newContents } from './contents.ts'
 import { admitState } from './drafts/review.ts'
@@ -221,7 +222,7 @@ export class Replica {
       const effects = new Effects(this.#rules, contents, nowMs, overdue)
       const fields = this.#call(
         contents,
-        { name: command, args: args === '' ? undefined : JSON.parse(args), timer },
+        { name: command, args: args === '' ? undefined : unroundedJson.parse(args), timer },
         effects,
       )
       contents.timers.finish(timer)
@@ -244,7 +245,7 @@ export class Replica {
       const returned = effects.during((context) => run.call(this.#rules.self, state, args, context), owner)
       refuseNonJson(returned, 'return its result', 'result')
       // Serialize the result now, because it may be a part of the state, which the next command changes.
-      return JSON.stringify(returned) as string | undefined
+      return unroundedJson.stringify(returned)
     })
     if ('error' in attempt) {
       if (contents.isAtomic && timer !== null && effects.fullQueue !== null)

@@ -6,6 +6,7 @@ import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
 import { reporterOf } from '../client/calls/reports.ts'
 import { type Client, createClient } from '../client/client.ts'
 import { ownError } from '../client/error.ts'
+import { unroundedJson } from '../client/exact-json.ts'
 import { beginDigestKey } from '../client/hooks/background-digest.ts'
 import { reportKey } from '../client/hooks/machine.ts'
 import { type CommandMeta, createHooks, type Hooks } from '../client/hooks.ts'
@@ -29,7 +30,7 @@ import type { CommandOptions, ReadOptions, StartOptions } from './types.ts'
 import { Upgrader } from './upgrader.ts'
 import { refuseNonJson } from './values.ts'
 
-const startOptions = { port: true, host: true, secret: true, maxBodyBytes: true, ...clientOptions }
+const startOptions = { port: true, host: true, secret: true, json: true, maxBodyBytes: true, ...clientOptions }
 
 export class Running {
   readonly watches = new Watches(this)
@@ -70,7 +71,7 @@ export class Running {
   }
 
   private constructor(rules: Rules, options: StartOptions) {
-    const { port, host, secret, maxBodyBytes, onError, ...forClient } = options
+    const { port, host, secret, json = unroundedJson, maxBodyBytes, onError, ...forClient } = options
     const report = reporterOf(onError)
     this.#failures = new FailureLog(report)
     this.#replica = new Replica(rules, {
@@ -86,8 +87,8 @@ export class Running {
       },
       addedJob: (queue) => this.#moverOf(queue)?.added((this.#meta as CommandMeta).index),
     })
-    // The default of the client would turn a large number in a result into a bigint.
-    this.#client = createClient({ ...forClient, json: JSON, onError: report })
+    // The default of the client would turn a number such as 1.8e18 in a result into a bigint.
+    this.#client = createClient({ ...forClient, json: unroundedJson, onError: report })
     this.#parts = {
       rules,
       client: this.#client,
@@ -106,7 +107,7 @@ export class Running {
       version: rules.version,
       deterministic: true,
       [reportKey]: () => this.#describe(),
-      json: { parse: JSON.parse, stringify: String },
+      json: { parse: (text) => json.parse(text), stringify: String },
       apply: (command, meta) => this.#apply(command, meta),
       snapshot: () => exported.snapshot(this.#failures.save()),
       [beginDigestKey]: (timing) => exported.beginDigest(timing),
@@ -126,7 +127,7 @@ export class Running {
         this.#planWork()
       },
       onError: report,
-      ...(secret !== undefined && { secret }),
+      secret,
       ...(maxBodyBytes !== undefined && { maxBodyBytes }),
     })
   }

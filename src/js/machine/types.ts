@@ -2,12 +2,13 @@
 
 import type { ClientOptions } from '../client/calls/caller.ts'
 import type { Duration, JobOptions } from '../client/changes.ts'
-import type { HooksOptions } from '../client/hooks.ts'
+import type { HooksOptions, Json } from '../client/hooks.ts'
 
 /** JSON, or nothing. The fields refuse the usual mistakes: a promise, a Map, a Set, bytes and a Date. */
 type Result =
   | string
   | number
+  | bigint
   | boolean
   | null
   | undefined
@@ -134,8 +135,16 @@ export interface StartOptions
   readonly port?: number
   /** The address on which the machine listens. Default: the host of `RAFT_APP_URL`, or 127.0.0.1. */
   readonly host?: string
-  /** The node's `APP_SECRET`. Default: the environment variable or the systemd credential of that name. */
-  readonly secret?: string | readonly string[]
+  /**
+   * The node's `APP_SECRET`. Default: the environment variable or the systemd credential of that name. A missing secret
+   * throws. `null` lets any program on this machine read and replace the state.
+   */
+  readonly secret?: string | readonly string[] | null | undefined
+  /**
+   * Parses the arguments of commands. By default, an integer is a bigint if a number would change its digits. `JSON`
+   * rounds it. Use the same value on all instances.
+   */
+  readonly json?: Json
   /**
    * Receives the errors that belong to no call, such as one from the command of a timer. By default, they are printed.
    */

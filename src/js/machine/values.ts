@@ -2,6 +2,7 @@
 // a Date into a text, while the types still promise the original.
 
 import { inspect, types } from 'node:util'
+import { needsBigint } from '../client/exact-json.ts'
 
 /** `bare` is an object without a prototype. */
 export type Kind = 'Object' | 'bare' | 'Array' | 'Map' | 'Set' | 'Date' | 'Buffer' | 'Uint8Array'
@@ -84,6 +85,7 @@ export function refuseNonJson(value: unknown, attempt: string, name: string): vo
 /** The path to the first value that is not JSON, and what it is. */
 function jsonProblem(value: unknown, depth: number): string | null {
   if (typeof value === 'string' || typeof value === 'boolean' || value === null || Number.isFinite(value)) return null
+  if (typeof value === 'bigint') return needsBigint(value) ? null : ' is a bigint, which JSON would turn into a number'
   const kind = typeof value === 'object' ? kindOf(value) : null
   if (kind !== 'Object' && kind !== 'bare' && kind !== 'Array') return ` is ${describe(value)}, which is not JSON`
   if (depth === maxJsonDepth) return tooDeep

@@ -1,6 +1,7 @@
 // Finds the first place at which two copies of a machine differ, for the messages of testMachine.
 
 import { inspect, isDeepStrictEqual, types } from 'node:util'
+import { unroundedJson } from '../client/exact-json.ts'
 import type { Contents } from '../machine/contents.ts'
 import { readContents } from '../machine/snapshots/format.ts'
 import { accessorOf, shortText } from '../machine/values.ts'
@@ -17,8 +18,10 @@ type Answered = { readonly resultText: string }
 export function differenceAfter(a: Answered, afterA: Buffer, b: Answered, afterB: Buffer): Difference | null {
   const difference = differenceOf(afterA, afterB)
   if (difference !== null || a.resultText === b.resultText) return difference
-  const [one, other] = [a, b].map(({ resultText }) => JSON.parse(resultText)).map(({ error, value }) => error ?? value)
-  if (JSON.stringify(one) !== JSON.stringify(other)) return firstDifference(one, other, 'its result')
+  const [one, other] = [a, b]
+    .map(({ resultText }) => Object(unroundedJson.parse(resultText)))
+    .map(({ error, value }) => error ?? value)
+  if (unroundedJson.stringify(one) !== unroundedJson.stringify(other)) return firstDifference(one, other, 'its result')
   return { path: 'the hash of its timers, their results and its jobs', a: a.resultText, b: b.resultText }
 }
 
@@ -36,7 +39,7 @@ function partsOf(snapshot: Buffer) {
   return {
     state,
     timers: new Map([...timers].map(({ name, dueMs, command, args }) => [name, { dueMs, command, args }])),
-    jobs: new Map([...outboxes].map(([queue, { jobs }]) => [queue, jobs.map(({ text }) => JSON.parse(text))])),
+    jobs: new Map([...outboxes].map(([queue, { jobs }]) => [queue, jobs.map(({ text }) => unroundedJson.parse(text))])),
     'the number of calls of random()': draws,
     'the list of commands': [...names],
   }

@@ -4,6 +4,7 @@ import { types } from 'node:util'
 import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
 import { type Duration, millisecondsOf } from '../client/changes.ts'
 import { SidecarError } from '../client/error.ts'
+import { unroundedJson } from '../client/exact-json.ts'
 import { commandOptions } from '../machine/calls.ts'
 import {
   beginOf,
@@ -130,7 +131,7 @@ class TestRun {
     const { key } = refuseUnknown(name, options, commandOptions)
     refuseNonJson(args, `call ${name}`, 'args')
     const command = { call: name, args }
-    const text = JSON.stringify(command)
+    const text = unroundedJson.stringify(command) as string
     const first = key === undefined ? undefined : this.#byKey.get(key)
     if (first !== undefined && first.text !== text)
       throw new SidecarError(`Cannot propose under the key ${key}: it belongs to another command. Use a new key.`, {
@@ -140,7 +141,7 @@ class TestRun {
       })
     const outcome = first?.outcome ?? this.apply(command)
     if (key !== undefined) this.#byKey.set(key, { text, outcome })
-    const { error, value }: LogResult = JSON.parse(outcome.resultText)
+    const { error, value } = unroundedJson.parse(outcome.resultText) as LogResult
     if (error !== undefined) throw callError(name, error, outcome.thrown.at(-1), null)
     return value
   }
@@ -170,7 +171,7 @@ class TestRun {
 
   jobs(queue: string): readonly AddedTestJob[] {
     return (this.#twin.contents.outboxes.get(queue)?.jobs ?? []).map(({ text }) => {
-      const { addJob, ...job } = JSON.parse(text)
+      const { addJob, ...job } = Object(unroundedJson.parse(text))
       return job
     })
   }

@@ -2,12 +2,14 @@
 // which cleans up when its standard input closes. So nothing stays behind, however the test's process ends.
 
 import { spawn } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { childEnvironment } from '../../common/child-environment.ts'
 import { programFile } from '../../common/package.ts'
 import { windowsRefusal } from '../../common/windows.ts'
 import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
 import { type Client, createClient } from '../client/client.ts'
+import { secretOfEnvironment } from '../client/credential.ts'
 import { DrainError, type DrainOptions, drain } from './drain.ts'
 
 export { type AddedTestJob, type TestMachine, type TestMachineOptions, testMachine } from './test-machine.ts'
@@ -24,6 +26,8 @@ export interface TestSidecar {
   /** The address of the API and the dashboard, for `createClient({ url })` or RAFT_SIDECAR_URL. */
   readonly url: string
   readonly client: Client
+  /** Signs the node's requests, so give it to your hooks. It is this process's `APP_SECRET`, or else a new one. */
+  readonly secret: string
   /**
    * Skips delays, backoffs, sleeps and the timeouts of messages, in the order of their times, and lifts rate limits
    * meanwhile. Resolves when all jobs have ended, also as failed. Rejects with DrainError when they cannot. Schedules
@@ -56,8 +60,9 @@ export async function startSidecar(options?: SidecarOptions): Promise<TestSideca
   if (refusal !== null) throw new Error(refusal)
   const application = appPort === undefined ? [] : ['--app-port', String(appPort)]
   if ((appPort ?? hooks) !== undefined) application.push('--hooks', hooks ?? '/raft')
+  const secret = secretOfEnvironment() ?? `whsec_${randomBytes(24).toString('base64')}`
   const child = spawn(process.execPath, [programFile, 'dev', '--port', '0', '--json', ...application], {
-    env: childEnvironment(),
+    env: childEnvironment({ APP_SECRET: secret }),
   })
   let log = ''
   child.stdin.on('error', () => {})
@@ -87,5 +92,5 @@ export async function startSidecar(options?: SidecarOptions): Promise<TestSideca
     await ended
   }
   const stop = () => (stopped ??= end())
-  return { url, client, drain: (options) => drain(url, options), stop, [asyncDispose]: stop }
+  return { url, client, secret, drain: (options) => drain(url, options), stop, [asyncDispose]: stop }
 }

@@ -2,6 +2,7 @@
 // restored from a snapshot before each command, and has another clock and other random numbers.
 // An atomic machine has a third copy, which runs without drafts.
 
+import { unroundedJson } from '../client/exact-json.ts'
 import type { Contents } from '../machine/contents.ts'
 import { StateError } from '../machine/flaws.ts'
 import { type LogCommand, thrownText } from '../machine/log-commands.ts'
@@ -132,7 +133,8 @@ class Copy implements Observer {
     let resultText: string
     try {
       // Each copy gets arguments of its own, as from the log.
-      resultText = this.replica.apply(JSON.parse(JSON.stringify(command)), nowMs, Number.POSITIVE_INFINITY)
+      const delivered = unroundedJson.parse(unroundedJson.stringify(command) as string)
+      resultText = this.replica.apply(delivered, nowMs, Number.POSITIVE_INFINITY)
     } finally {
       undo()
     }

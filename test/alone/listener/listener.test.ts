@@ -1,10 +1,13 @@
 // `createListener` as a handler of the Fetch API: every status, and the rule for positions.
 
 import assert from 'node:assert/strict'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { type CreateListenerOptions, createListener, type TakeBatch } from '../../../src/js/listener/listener.ts'
 import { maxRequestBytes } from '../../../src/server/delivery/http/apply-request.ts'
 import { WebhookSigner } from '../../../src/server/delivery/http/webhook-signature.ts'
+import { temporaryDirectory } from '../../tools/apps/temporary-directory.ts'
 
 const [secret, otherSecret] = ['a', 'b'].map((fill) => `whsec_${Buffer.alloc(32, fill).toString('base64')}`) as [
   string,
@@ -39,9 +42,32 @@ function silence(t: TestContext) {
 describe('createListener', () => {
   it('throws for a missing or invalid secret, and does not show it', () => {
     for (const missing of [undefined, '', ' \n', []])
-      assert.throws(() => createListener({ secret: missing, ...ignoring }), /`secret` is missing/)
+      assert.throws(
+        () => createListener({ secret: missing, ...ignoring }),
+        /`secret` is missing\. Set APP_SECRET(?!.*null)/,
+      )
     for (const invalid of ['none', 'hush', 'whsec_', 'whsec_hush!', `${secret} hush`])
       assert.throws(() => createListener({ secret: invalid, ...ignoring }), /^(?!.*hush).*is not whsec_ and base64/)
+  })
+
+  it('finds its secret in the environment, and then in the credential', async (t) => {
+    const { env } = process
+    t.after(() => Object.assign(process, { env }))
+    const CREDENTIALS_DIRECTORY = await temporaryDirectory(t)
+    const path = join(CREDENTIALS_DIRECTORY, 'APP_SECRET')
+    for (const [APP_SECRET, credential] of [
+      [secret, otherSecret],
+      ['that of a framework', `${secret}\n`],
+      [undefined, secret],
+    ]) {
+      await writeFile(path, String(credential))
+      process.env = { APP_SECRET, CREDENTIALS_DIRECTORY }
+      assert.equal((await send(ignoring, signed(probe))).status, 204)
+      assert.equal((await send(ignoring, signed(probe, { secrets: [otherSecret] }))).status, 401)
+    }
+    // The unit passes "none" when the node has no secret.
+    await writeFile(path, 'none')
+    assert.throws(() => createListener(ignoring), /`secret` is missing/)
   })
 
   it('throws unless it gets either commit, or both each and missed', () => {
@@ -91,6 +117,17 @@ describe('a listener', () => {
         const { headers } = await createListener(options)(new Request('http://localhost', signed(batch)))
         assert.equal(headers.get('raft-probe'), 'true')
       }
+  })
+
+  it('gets an integer with all its digits, unless it opts out', async () => {
+    const body = JSON.stringify(batchOf(0, 1)).replace('"é1"', '[9007199254740993,1800000000000000000]')
+    const commands: unknown[] = []
+    for (const options of [{}, { json: JSON }])
+      await send({ ...cache, ...options, each: ({ command }) => commands.push(command) }, signed(body))
+    assert.deepEqual(commands, [
+      [9007199254740993n, 1.8e18],
+      [9007199254740992, 1.8e18],
+    ])
   })
 
   const good = signed(batchOf(0, 1))

@@ -42,7 +42,7 @@ it('a wrong definition is a TypeError with its remedy', () => {
 it('start refuses a wrong option before it listens', async () => {
   for (const [options, message] of [
     [{ prot: 8080 }, /option `prot`/],
-    [{ json: JSON }, /option `json`/],
+    [{}, /without a secret: set APP_SECRET/],
     [{ port: Number.NaN }, /`port: NaN`/],
     [{ port: 70_000 }, /on the port 70000/],
   ])

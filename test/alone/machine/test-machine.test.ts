@@ -336,3 +336,15 @@ it('testMachine refuses a key that belongs to other arguments or to another comm
   await assert.rejects(counter.other(1, { key: 'a' }), refusal)
   assert.deepEqual([await counter.add(1, { key: 'a' }), await counter.add(1)], [1, 2])
 })
+
+it('a tested machine keeps the digits of an integer, as a started one does', async () => {
+  const ids = [2n ** 53n + 1n, 1.8e18]
+  const machine = tested({
+    post(_state, given, { addJob }) {
+      addJob('ids', given)
+      return given
+    },
+  })
+  assert.deepEqual(await machine.post(ids), ids)
+  assert.deepEqual(machine.addedJobs('ids'), [{ data: ids }])
+})

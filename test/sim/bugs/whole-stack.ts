@@ -122,8 +122,8 @@ export const wholeStackBugs: readonly PlantedBug[] = [
       bug(
         'snapshot ignores the option json',
         'js/client/hooks.ts',
-        'const stateFormat = options.json ?? JSON',
-        'const stateFormat = JSON',
+        'outgoing(await take(), stateFormat)',
+        'outgoing(await take(), stateJson)',
       ),
       bug(
         'sidecar keeps closing hooks open',

@@ -61,9 +61,10 @@ async function serveFastify(t: TestContext, options: HooksOptions): Promise<Serv
   return await served(t, app.server, '/raft', errors)
 }
 
+/** These tests write their own requests, and sign them only if they give a secret. */
 export function hooksOf(options: HooksOptions) {
   const errors: unknown[] = []
-  return { hooks: createHooks({ onError: (error) => errors.push(error), ...options }), errors }
+  return { hooks: createHooks({ secret: null, onError: (error) => errors.push(error), ...options }), errors }
 }
 
 export async function served(

@@ -5,7 +5,7 @@ import { ApplicationCluster, prepareNodes } from '../../../scripts/harness/appli
 import { createHooks, type Hooks } from '../../../src/js/client/hooks.ts'
 
 export interface Release {
-  /** Options of `createHooks`. Without `machine`, the ledger is an application of release 0.5. */
+  /** Options of `createHooks`. Without `machine`, the ledger's results may differ. */
   readonly machine?: { readonly version?: number; readonly deterministic?: boolean; readonly hasDigest?: boolean }
   /** What an amount adds to the total. By default, version 2 doubles it. */
   readonly add?: (amount: number, version: number) => number
@@ -32,7 +32,7 @@ export class Ledger {
   async deploy({ machine, add, answer, restoreError }: Release, keepsState = false): Promise<void> {
     await this.stop()
     if (!keepsState) this.state = { total: 0, position: 0 }
-    const { hasDigest, ...described } = machine ?? {}
+    const { hasDigest, ...described } = machine ?? { deterministic: false }
     this.#hooks = createHooks({
       secret: appSecret,
       ...described,

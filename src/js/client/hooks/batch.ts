@@ -34,13 +34,14 @@ export interface DeliveredCommand extends CommandMeta {
 
 export interface HookBatch {
   readonly after: number
+  /** Empty if the node only asks for the position. */
   readonly commands: readonly DeliveredCommand[]
 }
 
 export function readBatch(body: unknown): HookBatch {
   const { after, commands } = objectOf(body, 'The body')
   if (!isIndex(after)) throw new Refusal(400, '`after` is not an index')
-  if (!Array.isArray(commands) || commands.length === 0) throw new Refusal(400, '`commands` is not a list of commands')
+  if (!Array.isArray(commands)) throw new Refusal(400, '`commands` is not a list of commands')
   let last = after
   let previous: DeliveredCommand | undefined
   const read = commands.map((each: unknown) => {

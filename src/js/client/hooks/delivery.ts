@@ -76,7 +76,7 @@ export class CommandApplier {
   async take(batch: HookBatch): Promise<ApplyAnswer> {
     const position = await this.position()
     const known = position === batch.after ? [] : this.#resultsUpTo(position, batch)
-    if (known === null) return { type: 'elsewhere', position }
+    if (known === null || batch.commands.length === 0) return { type: 'elsewhere', position }
     try {
       return await this.#apply(batch, known)
     } catch (error) {

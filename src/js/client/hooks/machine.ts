@@ -20,9 +20,8 @@ export interface CapabilityOptions {
    */
   readonly version?: number
   /**
-   * Set `true` to promise that the same commands always give the same results. An instance then stops being ready when
-   * its results differ from its earlier results, or from those of the majority. Without this option, a difference is
-   * only a warning.
+   * Whether the same commands always give the same results. Default: true. An instance then stops being ready when its
+   * results differ from its earlier results, or from those of the majority. With `false`, that is only a warning.
    */
   readonly deterministic?: boolean
   /**
@@ -35,25 +34,23 @@ export interface CapabilityOptions {
 /** The field `machine` in the answer to `GET /position`. JSON leaves out what is undefined. */
 interface Capabilities {
   readonly version: number | undefined
-  readonly deterministic: boolean | undefined
+  readonly deterministic: boolean
   readonly digest: true | undefined
 }
 
 const maxDigestLength = 256
 
-/** Undefined for an application that sets none of the options. Throws TypeError. */
-export function capabilitiesOf({ version, deterministic, digest }: CapabilityOptions): Capabilities | undefined {
+/** Throws TypeError. */
+export function capabilitiesOf({ version, deterministic = true, digest }: CapabilityOptions): Capabilities {
   if (version !== undefined && !isVersion(version)) throw wrongOption('version', version, versionRange)
-  if (deterministic !== undefined && typeof deterministic !== 'boolean')
-    throw wrongOption('deterministic', deterministic, 'true or false')
+  if (typeof deterministic !== 'boolean') throw wrongOption('deterministic', deterministic, 'true or false')
   if (digest !== undefined && typeof digest !== 'function')
     throw wrongOption('digest', digest, 'a function that returns a text for the whole state')
-  if (version === undefined && deterministic === undefined && digest === undefined) return undefined
   return { version, deterministic, digest: digest === undefined ? undefined : true }
 }
 
 /** An empty report is left out, because a node of release 0.6 warns of a field that it does not know. */
-export function addReport(machine: Capabilities | undefined, report: MachineReport = {}): object | undefined {
+export function addReport(machine: Capabilities, report: MachineReport = {}): object {
   return Object.keys(report).length === 0 ? machine : { ...machine, report }
 }
 

@@ -3,11 +3,28 @@
 import type { ServerResponse } from 'node:http'
 import { Transform } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import type { Json } from '../exact-json.ts'
+import { createJson, type Json, needsBigint, unroundedJson } from '../exact-json.ts'
 import { collectionOf, findLostCollection } from './lost-collection.ts'
 
 type Part = Uint8Array | string
 type Parts = AsyncIterable<Part> | Iterable<Part>
+
+const withLargeBigints = createJson(
+  () => undefined,
+  (value) => (typeof value === 'bigint' && needsBigint(value) ? String(value) : undefined),
+)
+
+/** The default for a state. It refuses a bigint such as `5n`, which a restored instance would hold as a number. */
+export const stateJson: Json = {
+  parse: unroundedJson.parse,
+  stringify(state) {
+    try {
+      return JSON.stringify(state)
+    } catch {
+      return withLargeBigints.stringify(state)
+    }
+  },
+}
 
 /**
  * Returns a Uint8Array or an iterable of parts unchanged, and encodes anything else as JSON immediately. Throws
@@ -36,11 +53,10 @@ function textOf(state: unknown, json: Json): string | undefined {
   try {
     return json.stringify(state)
   } catch (cause) {
-    // Writing the digits would not help, because JSON.parse rounds them.
-    if (json !== JSON || !String(cause).includes('serialize a BigInt')) throw cause
+    if (!String(cause).includes('serialize a BigInt')) throw cause
     throw new TypeError(
-      'Cannot take a snapshot: the state holds a bigint, which JSON would round in restore(). ' +
-        'Give createHooks the option `json: exactJson`, or return the bigint from snapshot() as a text.',
+      'Cannot take a snapshot: the state holds a bigint, which restore() would get as a number. ' +
+        'Return the bigint from snapshot() as a text.',
       { cause },
     )
   }

@@ -103,19 +103,23 @@ test('with the option `json`, a client reads and writes JSON in another way', as
   await assert.rejects(client.propose(id), /BigInt/)
 })
 
-test('an application returns a bigint with all digits, and gets commands with all digits if it wants', async (t) => {
+test('an application returns a bigint with all digits, and gets commands with all digits unless it opts out', async (t) => {
   const [[, serve] = assert.fail()] = servers
-  const usual = await serve(t, { apply: () => ({ id }) })
-  assert.equal((await deliver(usual, 0, [1])).text, `{"results":[{"id":${digits}}]}`)
+  for (const options of [{}, { json: JSON }]) {
+    const served = await serve(t, { apply: () => ({ id }), ...options })
+    assert.equal((await deliver(served, 0, [1])).text, `{"results":[{"id":${digits}}]}`)
+  }
   const body = (command: string) =>
     `{"after":0,"commands":[{"index":1,"term":1,"timestamp":"2026-11-23T05:00:00.123Z","command":${command}}]}`
   for (const [options, command] of [
-    [{}, Number(digits)],
-    [{ json: exactJson }, id],
+    [{}, [id, -id, 1.8e18, 1e21, 0.1 + 0.2, digits]],
+    [{ json: JSON }, [Number(id), -Number(id), 1.8e18, 1e21, 0.1 + 0.2, digits]],
+    [{ json: exactJson }, [id, -id, 18n * 10n ** 17n, 1e21, 0.1 + 0.2, digits]],
   ] as const) {
     const { applied, options: counting } = recorder()
     const served = await serve(t, { ...counting, ...options })
-    assert.equal((await served.send('POST', '/apply', { body: body(digits) })).status, 200)
+    const sent = `[${digits},-${digits},1800000000000000000,1e+21,0.30000000000000004,"${digits}"]`
+    assert.equal((await served.send('POST', '/apply', { body: body(sent) })).status, 200)
     assert.deepEqual(applied, [command])
   }
 })

@@ -6,6 +6,7 @@ import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import type { Task } from '../../../../scripts/demo/proofs.ts'
+import { appSecret } from '../../../../scripts/harness/app-secret.ts'
 import { freePorts } from '../../../../scripts/harness/ports.ts'
 import { ClusterProcesses } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
@@ -50,6 +51,7 @@ test('the service hashes each task once, finds copies, and reads nothing outside
     })
   }
 
+  process.env.APP_SECRET = appSecret
   const stop = await startService({ name: 'a1', sidecar, folder, release: '1', port, 'hook-port': hookPort })
   try {
     await until('a ready sidecar', async () => (await raft.ready().catch(() => null))?.ready === true)

@@ -356,13 +356,13 @@ describe('drain', { concurrency: true }, () => {
   })
 })
 
-test('a sidecar delivers commands to the hooks of the test, and is gone after its disposal', async (t) => {
+test('a sidecar delivers signed commands to the hooks of the test, and is gone after its disposal', async (t) => {
   const [appPort = 0] = await freePorts(1)
-  const hooks = createHooks({ apply: (command) => `applied ${command}` })
-  await hooks.listen(appPort)
-  t.after(() => hooks.close())
   const own = await startSidecar({ appPort })
   t.after(() => own.stop())
+  const hooks = createHooks({ secret: own.secret, apply: (command) => `applied ${command}` })
+  await hooks.listen(appPort)
+  t.after(() => hooks.close())
   assert.equal((await own.client.propose('it')).result, 'applied it')
   await own[Symbol.asyncDispose]()
   await assert.rejects(own.drain(), { code: 'unreachable' })

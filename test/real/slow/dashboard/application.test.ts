@@ -94,7 +94,7 @@ test('without a majority, the operator must choose the source, or accepts the an
 })
 
 test('only an operator can skip a rejected command, and STATUS_LISTEN shows no command', { skip }, async (t) => {
-  const { cluster, seats, client, contest, untilProblem } = await startSeats(t, {})
+  const { cluster, seats, client, contest, untilProblem } = await startSeats(t, { deterministic: false })
   seats.n3.sellsTwice = true
   await contest('D1')
   await untilProblem('n1', 'results-differ')

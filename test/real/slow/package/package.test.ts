@@ -347,7 +347,7 @@ test('an application starts after a bundler has made an ES module or CommonJS of
   const contents = `
     import { createClient } from 'raft-sidecar/client'
     import { createHooks } from 'raft-sidecar/hooks'
-    console.log(typeof createClient().lock, typeof createHooks({ apply() {} }))`
+    console.log(typeof createClient().lock, typeof createHooks({ apply() {}, secret: null }))`
   for (const [format, name] of [
     ['esm', 'bundle.mjs'],
     ['cjs', 'bundle.cjs'],

@@ -48,7 +48,7 @@ export class Hooks implements Workload {
     const hooks = createHooks({
       ...this.#snapshotHooks(program, database),
       ...(this.#isDurable && { position: () => database.state.last }),
-      ...(plan.secrets.length > 0 && { secret: plan.secrets }),
+      secret: plan.secrets.length > 0 ? plan.secrets : null,
       json,
       version: program.release,
       deterministic: true,

@@ -40,7 +40,7 @@ export class Machine implements Workload {
       port: sidecars.appPortOf(member),
       label: owner.name,
       onError: (error) => this.#report(program, error),
-      ...(plan.secrets.length > 0 && { secret: plan.secrets }),
+      secret: plan.secrets.length > 0 ? plan.secrets : null,
     })
     program.closeLast(async () => {
       const relax = program.within('machine.close', rules.timeoutMs)

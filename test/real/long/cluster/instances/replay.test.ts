@@ -6,7 +6,7 @@ import { PoisonCommand } from '../../../../../src/js/client/hooks.ts'
 import { LedgerCluster, type Release } from '../../../../tools/cluster/ledger-cluster.ts'
 import { becomesNotReady } from '../../../../tools/cluster/refusals.ts'
 
-const lenient = { machine: { deterministic: true } }
+const lenient = { machine: {} }
 const strict = { ...lenient, add: (amount: number) => (amount > 10 ? 0 : amount) }
 
 async function start(t: TestContext, ...options: Parameters<typeof LedgerCluster.start>): Promise<LedgerCluster> {

@@ -27,7 +27,7 @@ const unlimited: Readonly<Record<string, Use>> = {
   timeoutMs: (client, timeoutMs) => client.propose(1, { timeoutMs }),
   graceMs: (client, graceMs) => client.queue('q').work(() => {}, { graceMs }),
   wait: (client, wait) => client.lock('a', () => {}, { wait }),
-  maxBodyBytes: (_, maxBodyBytes) => createHooks({ apply: () => {}, maxBodyBytes }),
+  maxBodyBytes: (_, maxBodyBytes) => createHooks({ apply: () => {}, secret: null, maxBodyBytes }),
 }
 
 test('an option that is not a usable number is refused by its name, before a request is sent', async (t) => {

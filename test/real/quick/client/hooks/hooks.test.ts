@@ -200,7 +200,7 @@ for (const [name, serve] of servers) {
       assert.deepEqual(answers.sort(), [
         'again 409 {"position":2}',
         'first 200 {"results":[null,null]}',
-        'position 200 {"position":2}',
+        'position 200 {"position":2,"machine":{"deterministic":true}}',
         'snapshot 200 [1,2]',
       ])
       assert.deepEqual(applied, [1, 2])
@@ -387,6 +387,14 @@ for (const [name, serve] of servers) {
       assert.equal((await applying).status, 200)
     })
 
+    it('an empty batch learns the position, whatever its `after`', async (t) => {
+      const served = await serve(t, { applyBatch: () => assert.fail() })
+      for (const after of [0, 1]) {
+        const { status, json } = await deliver(served, after, [])
+        assert.deepEqual([status, json], [409, { position: 0 }])
+      }
+    })
+
     it('an invalid batch is refused as a whole', async (t) => {
       const { applied, options } = recorder()
       const served = await serve(t, options)
@@ -397,7 +405,6 @@ for (const [name, serve] of servers) {
         '[]',
         'null',
         '{"after":0}',
-        '{"after":0,"commands":[]}',
         '{"after":0,"commands":{"length":1}}',
         one.replace('"after":0,', ''),
         one.replace('"after":0', '"after":1'),

@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test'
 import express, { type RequestHandler } from 'express'
 import { fastify } from 'fastify'
 import { Webhook } from 'standardwebhooks'
-import { exactJson, type HooksOptions } from '../../../../../src/js/client/hooks.ts'
+import type { HooksOptions } from '../../../../../src/js/client/hooks.ts'
 import { batch, deliver, recorder } from '../../../../tools/client/hook-kit.ts'
 import { hooksOf, type Served, served } from '../../../../tools/client/hook-servers.ts'
 
@@ -29,9 +29,9 @@ async function serveBehind(
 function signed(body: string): Record<string, string> {
   const at = new Date()
   return {
-    'webhook-id': 'a',
+    'webhook-id': 'orders-n1-1-1',
     'webhook-timestamp': String(Math.floor(at.getTime() / 1000)),
-    'webhook-signature': new Webhook(secret).sign('a', at, body),
+    'webhook-signature': new Webhook(secret).sign('orders-n1-1-1', at, body),
   }
 }
 
@@ -48,8 +48,8 @@ const readers: readonly (readonly [what: string, parser: RequestHandler, keepsBy
   ['express.text()', express.text({ type: anything }), true],
 ]
 for (const [what, parser, keepsBytes] of readers) {
-  test(`the hooks accept an unsigned batch after ${what}`, async (t) => {
-    const served = await serveBehind(t, [parser])
+  test(`the hooks accept an unsigned batch after ${what}, with \`json: JSON\``, async (t) => {
+    const served = await serveBehind(t, [parser], { json: JSON })
     assert.equal((await deliver(served, 0, [1], { command: 'ü' })).status, 200)
     assert.deepEqual(served.applied, ['ü'])
   })
@@ -65,8 +65,8 @@ for (const [what, parser, keepsBytes] of readers) {
   })
 }
 
-test('the hooks refuse numbers that a body parser may have rounded, if the application wants them exact', async (t) => {
-  const served = await serveBehind(t, [express.json()], { json: exactJson })
+test('the hooks refuse numbers that a body parser may have rounded', async (t) => {
+  const served = await serveBehind(t, [express.json()])
   const answer = await deliver(served, 0, [1])
   assert.match(answer.text, /A body parser ran before the hooks, and its numbers may be rounded/)
   assert.deepEqual(served.applied, [])
@@ -131,6 +131,6 @@ test('a plain request listener can pass requests to the hooks', async (t) => {
     else response.end('mine')
   })
   const { send } = await served(t, server, '')
-  assert.deepEqual((await send('GET', '/raft/position')).json, { position: 0 })
+  assert.equal(Object((await send('GET', '/raft/position')).json).position, 0)
   assert.equal((await send('GET', '/position')).text, 'mine')
 })

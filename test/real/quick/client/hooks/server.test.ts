@@ -66,7 +66,7 @@ for (const [name, mount] of mounts) {
         state = await incoming.text()
       },
     }
-    const server = await mount(createHooks(options))
+    const server = await mount(createHooks({ ...options, secret: null }))
     const send = connect(t, await listen(t, server))
     // On a busy machine, a new connection may reach the limit before its first request.
     await until('a connection', () =>
@@ -110,7 +110,7 @@ function refused(send: ReturnType<typeof connect>): Promise<true> {
 
 test('hooks with their own server close as soon as the command in progress is applied', async (t) => {
   const { apply, next } = pausing()
-  const hooks = createHooks({ apply })
+  const hooks = createHooks({ apply, secret: null })
   const port = await hooks.listen(0)
   const send = connect(t, port)
   const answer = send('POST', 'apply', batch(0, [1]))
@@ -125,7 +125,7 @@ test('hooks with their own server close as soon as the command in progress is ap
 
 test('an application server that closes gets the results that its requests in progress wait for, and then ends', async (t) => {
   const { apply, next } = pausing()
-  const hooks = createHooks({ apply })
+  const hooks = createHooks({ apply, secret: null })
   const others: ServerResponse[] = []
   const server = createServer((request, response) => {
     if (request.url === '/raft/mine') others.push(response)
@@ -150,7 +150,7 @@ test('an application server that closes gets the results that its requests in pr
 })
 
 test('an application server closes although its clients send one request after the other', async (t) => {
-  const hooks = createHooks({ apply: () => null })
+  const hooks = createHooks({ apply: () => null, secret: null })
   let last: ServerResponse | null = null
   const server = createServer((request, response) => {
     if (request.url !== '/raft/mine') return void hooks(request, response)

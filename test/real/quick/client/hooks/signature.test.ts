@@ -10,14 +10,16 @@ const secret = `whsec_${Buffer.alloc(32, 'mine').toString('base64')}`
 const other = `whsec_${Buffer.alloc(32, 'other').toString('base64')}`
 
 interface Signing {
+  /** The end of the id. */
+  readonly name?: string
   readonly by?: readonly string[]
   readonly secondsAgo?: number
   /** What is signed instead of the body. */
   readonly content?: string
 }
 
-function signed(body: string, { by = [secret], secondsAgo = 0, content = body }: Signing = {}): HookCall {
-  const id = 'orders-n1-1-1'
+function signed(body: string, { name = '1-1', by = [secret], secondsAgo = 0, content = body }: Signing = {}): HookCall {
+  const id = `orders-n1-${name}`
   const at = new Date(Date.now() - secondsAgo * 1000)
   const headers = {
     'webhook-id': id,
@@ -95,7 +97,7 @@ for (const [name, serve] of servers) {
       const put = { 'raft-position': '9', 'content-type': 'application/octet-stream' }
       const body = Buffer.from('"theirs"')
       const restore = (content: string) => {
-        const { headers } = signed('', { content })
+        const { headers } = signed('', { name: 'restore-9', content })
         return served.send('PUT', '/snapshot', { headers: { ...headers, ...put }, body })
       }
       for (const answer of [
@@ -108,18 +110,60 @@ for (const [name, serve] of servers) {
         assert.equal(answer.status, 401)
       }
       assert.deepEqual([state, changes], ['mine', 0])
-      assert.equal((await served.send('GET', '/position', signed(''))).status, 200)
-      assert.equal((await served.send('POST', '/snapshot', signed(''))).text, '"mine"')
-      assert.equal((await served.send('POST', '/leadership', signed(change))).status, 204)
+      assert.equal((await served.send('GET', '/position', signed('', { name: 'position-1' }))).status, 200)
+      assert.equal((await served.send('POST', '/snapshot', signed('', { name: 'snapshot-1' }))).text, '"mine"')
+      assert.equal((await served.send('POST', '/leadership', signed(change, { name: 'leadership-3-1' }))).status, 204)
       assert.equal((await restore('9')).status, 204)
       assert.deepEqual([state, changes], ['theirs', 1])
     })
   })
 }
 
-it('signatures are not checked when no secret is configured', async (t) => {
-  const [[, serve] = assert.fail()] = servers
-  const served = await serve(t, recorder().options)
+const [[, serve] = assert.fail()] = servers
+const allHooks = { apply() {}, snapshot: () => 0, restore() {}, leadership() {}, digest: () => 'a', secret }
+
+it('a signature is valid only for the hook that its id names', async (t) => {
+  const served = await serve(t, allHooks)
+  const change = '{"event":"acquired","leader":"n1","term":3,"fencingToken":3}'
+  const requests = [
+    ['position-1', 'GET', '/position', ''],
+    ['digest-1', 'GET', '/digest', ''],
+    ['snapshot-1', 'POST', '/snapshot', ''],
+    ['1-1', 'POST', '/apply', batch(0, [1])],
+    ['restore-9', 'PUT', '/snapshot', '9'],
+    ['leadership-3-1', 'POST', '/leadership', change],
+  ] as const
+  // Nodes may have the name of a hook.
+  for (const node of ['', 'snapshot-', 'leadership-x-'])
+    for (const [own, method, path, body] of requests)
+      for (const name of ['health-1', ...requests.map(([name]) => name)]) {
+        const id = node + name
+        // These ids end as those of two hooks do. Their signed bodies tell them apart.
+        if ((name === 'leadership-3-1' && path === '/apply') || (id === 'snapshot-1-1' && own === 'snapshot-1'))
+          continue
+        const call = signed(body, { name: id })
+        const { status } = await served.send(method, path, {
+          ...call,
+          headers: { ...call.headers, 'raft-position': '9' },
+        })
+        assert.equal(status !== 401, name === own, `${id} for ${method} ${path}`)
+      }
+  assert.equal((await served.send('POST', '/apply', signed(change, { name: 'leadership-3-1' }))).status, 400)
+  assert.equal((await served.send('POST', '/apply', signed(batch(1, []), { name: 'probe-1' }))).status, 409)
+})
+
+it('the headers of a snapshot read the state once, and a restore may be sent again', async (t) => {
+  const served = await serve(t, allHooks)
+  const statuses: number[] = []
+  for (const name of ['snapshot-1', 'snapshot-2', 'snapshot-1'])
+    statuses.push((await served.send('POST', '/snapshot', signed('', { name }))).status)
+  const headers = { ...signed('9', { name: 'restore-9' }).headers, 'raft-position': '9' }
+  for (const body of ['1', '1']) statuses.push((await served.send('PUT', '/snapshot', { headers, body })).status)
+  assert.deepEqual(statuses, [200, 200, 401, 204, 204])
+})
+
+it('signatures are not checked with the secret null', async (t) => {
+  const served = await serve(t, { ...recorder().options, secret: null })
   assert.equal((await served.send('POST', '/apply', signed(batch(0, [1]), { by: [other] }))).status, 200)
   assert.equal(await positionOf(served), 1)
 })

@@ -32,10 +32,8 @@ const ok = (body: unknown) => ({ status: 200, body })
 
 test('an operator finds an instance that is set aside, and repairs it', async (t) => {
   const statusListen = `127.0.0.1:${(await freePorts(1))[0]}`
-  const { cluster, seats, contest, untilProblem, untilStatus } = await startSeats(
-    t,
-    { deterministic: true, hasDigest: true },
-    (id) => (id === 'n1' ? { STATUS_LISTEN: statusListen } : {}),
+  const { cluster, seats, contest, untilProblem, untilStatus } = await startSeats(t, { hasDigest: true }, (id) =>
+    id === 'n1' ? { STATUS_LISTEN: statusListen } : {},
   )
   const run = on(cluster, 'n1')
   const equal = await run('compare')
@@ -124,8 +122,8 @@ test('`why` shows both answers of a replay that differs, and `repair --accept` l
 })
 
 test('no exit code changes when an application that is not deterministic differs, or waits for a version', async (t) => {
-  const { cluster, seats, contest, untilProblem } = await startSeats(t, {})
-  seats.n1.restart({ version: 2 })
+  const { cluster, seats, contest, untilProblem } = await startSeats(t, { deterministic: false })
+  seats.n1.restart({ version: 2, deterministic: false })
   seats.n3.sellsTwice = true
   await contest('D1')
   for (const { id, apiUrl } of cluster.sidecars) {

@@ -150,7 +150,7 @@ test('a machine of defineMachine refuses a valid snapshot of another length', as
   const { sidecar } = await scene(t, [problem(503, 'no-leader')])
   const [port = 0] = await freePorts(1)
   const definition = defineMachine({ state: () => ({}), commands: { nothing() {} } })
-  const machine = await definition.start({ port, url: sidecar.url, onError: () => {} })
+  const machine = await definition.start({ port, url: sidecar.url, secret: null, onError: () => {} })
   t.after(() => machine.close())
   const [url, body] = [`http://127.0.0.1:${port}/raft`, '{"machine":1}\n']
   for (const [length, status, position] of [

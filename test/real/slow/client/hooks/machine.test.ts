@@ -18,13 +18,13 @@ function batchOfVersions(versions: readonly (number | undefined)[]): string {
 
 for (const [name, serve] of servers) {
   describe(`hooks with ${name}`, () => {
-    it('the position has `machine` only if the application has set one of its options', async (t) => {
+    it('the position says that the application is deterministic, unless it opts out', async (t) => {
       const digest = () => 'a'
       for (const [options, text] of [
-        [{}, '{"position":0}'],
-        [{ version: 1 }, '{"position":0,"machine":{"version":1}}'],
+        [{}, '{"position":0,"machine":{"deterministic":true}}'],
+        [{ version: 1 }, '{"position":0,"machine":{"version":1,"deterministic":true}}'],
         [{ deterministic: false }, '{"position":0,"machine":{"deterministic":false}}'],
-        [{ digest }, '{"position":0,"machine":{"digest":true}}'],
+        [{ digest }, '{"position":0,"machine":{"deterministic":true,"digest":true}}'],
         [
           { version: 2, deterministic: true, digest },
           '{"position":0,"machine":{"version":2,"deterministic":true,"digest":true}}',
@@ -140,9 +140,9 @@ for (const [name, serve] of servers) {
       assert.equal((await app.send('GET', '/digest')).status, 401)
       const at = new Date()
       const headers = {
-        'webhook-id': 'a',
+        'webhook-id': 'orders-n1-digest-1',
         'webhook-timestamp': String(Math.floor(at.getTime() / 1000)),
-        'webhook-signature': new Webhook(secret).sign('a', at, ''),
+        'webhook-signature': new Webhook(secret).sign('orders-n1-digest-1', at, ''),
       }
       assert.equal((await app.send('GET', '/digest', { headers })).status, 200)
     })

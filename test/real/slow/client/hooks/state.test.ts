@@ -83,11 +83,10 @@ for (const [what, state, expected, json] of complete) {
   })
 }
 
-test('with exactJson, large integers keep their digits through a snapshot and a restore', async (t) => {
-  const ids = [1234567890123456789n, 1234567890123456790n, 5]
+test('large integers keep their digits through a snapshot and a restore', async (t) => {
+  const ids = [1234567890123456789n, 1234567890123456790n, 1.8e18, 5]
   let restored: unknown
   const served = await serveHttp(t, {
-    json: exactJson,
     apply: () => null,
     snapshot: () => ids,
     restore: async (state) => {
@@ -99,10 +98,12 @@ test('with exactJson, large integers keep their digits through a snapshot and a 
   assert.deepEqual(restored, ids)
 })
 
-test('without the option `json`, a bigint fails the snapshot with the remedy', async (t) => {
-  const { status, error } = await snapshotOf(t, { id: 1234567890123456789n })
-  assert.equal(status, 500)
-  assert.match(error, /^Cannot take a snapshot: the state holds a bigint, .* `json: exactJson`/)
+test('a bigint that would be restored as a number fails the snapshot with the remedy', async (t) => {
+  for (const [id, json] of [[5n], [18n * 10n ** 17n], [1234567890123456789n, JSON]] as const) {
+    const { status, error } = await snapshotOf(t, { id }, json)
+    assert.equal(status, 500)
+    assert.match(error, /^Cannot take a snapshot: the state holds a bigint, .* as a text/)
+  }
   assert.match((await snapshotOf(t, cyclic)).error, /circular/)
 })
 

@@ -3,6 +3,7 @@ import { after, before, describe, it } from 'node:test'
 import { freePorts } from '../../../../../scripts/harness/ports.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { deferred } from '../../../../../src/js/client/calls/waiting.ts'
+import { defineMachine } from '../../../../../src/js/machine/machine.ts'
 import { Link, patiently, Stage } from '../../../../tools/cluster/machine/stage.ts'
 import { failureOf } from '../../../../tools/cluster/refusals.ts'
 import { notebook } from './notebook.ts'
@@ -95,7 +96,7 @@ describe('a call', () => {
     for (const data of [new Map(), new Date(), 1n, Number.NaN, () => {}])
       await assert.rejects(book.post({ queue: 'never', jobs: [data] }), {
         name: 'TypeError',
-        message: /^Cannot call post: args\.jobs\[0\] is .*, which is not JSON/,
+        message: /^Cannot call post: args\.jobs\[0\] is .*, which (is not JSON|JSON would turn into a number)/,
       })
     assert.deepEqual(await calls(), earlier)
   })
@@ -123,6 +124,33 @@ describe('close', () => {
     link.drops = null
     assert.ok((await slow) > 0)
     await closed
+  })
+})
+
+describe('an integer of 64 bits', () => {
+  it('keeps its digits in arguments, results, timers and jobs, unless the machine opts out', async (t) => {
+    const own = await Stage.start(1)
+    t.after(() => own.close())
+    const ids = [2n ** 53n + 1n, 1.8e18]
+    const machine = defineMachine({
+      state: () => ({}),
+      commands: {
+        echo: (_, given: typeof ids) => given,
+        later(_, given: typeof ids, { setTimer }) {
+          setTimer('post', 0, this.post, given)
+        },
+        post: (_, given: typeof ids, { addJob }) => addJob('ids', given.map(String).concat(given[0] as never)),
+      },
+    })
+    const instance = await own.deploy('n1', machine)
+    assert.deepEqual(await instance.echo(ids, patiently), ids)
+    await instance.later(ids, patiently)
+    assert.deepEqual(await own.jobs('ids', 1), [[...ids.map(String), ids[0]]])
+
+    // The replay must not meet the commands above, because it would give other results.
+    await own.client().snapshot(patiently)
+    const rounding = await own.deploy('n1', machine, { json: JSON })
+    assert.deepEqual(await rounding.echo(ids, patiently), [2 ** 53, 1.8e18])
   })
 })
 
