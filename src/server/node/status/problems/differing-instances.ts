@@ -7,6 +7,8 @@ import type { FindingStatus, MachineStatus, PastDifference } from '../../shared/
 import { alsoFor, critical, type FoundProblem, sentence, some, warning } from '../../shared/problem.ts'
 
 const showAnswers = '`raft-sidecar why` shows the command and the answers.'
+const optOut =
+  'If results may differ, as with a time, give the hooks `deterministic: false` (`Nondeterministic` in Go).'
 
 /** Returns the problems of application instances whose results or state differ, and of repairs in progress. */
 export function differingInstances(status: NodeStatus, { findings, repairs }: MachineStatus): readonly FoundProblem[] {
@@ -140,7 +142,7 @@ function together<Item extends { readonly member: string }>(
  */
 function howToRepair({ member, by, isOutvoted }: FindingStatus): string {
   const first = by === 'results' ? `${showAnswers} ` : ''
-  const last = `Then fix the cause. If the states are equal again, run \`raft-sidecar compare\`, or without digests \`raft-sidecar repair ${member} --accept\`.`
+  const last = `Then fix the cause.${by === 'results' ? ` ${optOut}` : ''} If the states are equal again, run \`raft-sidecar compare\`, or without digests \`raft-sidecar repair ${member} --accept\`.`
   if (!isOutvoted)
     return `${first}Before you restart any instance, choose the one with the best state, and run \`raft-sidecar repair NODE --from BEST\` for each other one. ${last}`
   return `${first}If the majority is right, run \`raft-sidecar repair ${member}\`, which saves that state to a file and replaces it. If the majority runs a changed rule without a new version, repair those instances with \`--from ${member}\` instead. ${last}`
@@ -164,5 +166,5 @@ function describeReplayDifference({ member, index, isStopped }: PastOfMember): s
 
 /** Returns advice for an application that gave a command a different result on a replay. */
 function howToResume({ member }: PastOfMember): string {
-  return `Its rules have probably changed without a new version. ${showAnswers} Restart it with the earlier code. If its state is in a database, then also run \`raft-sidecar repair ${member}\`. Run \`raft-sidecar repair --accept\` only if nothing but the wording of results has changed, because the new code then decides acknowledged commands again.`
+  return `Its rules have probably changed without a new version. ${showAnswers} Restart it with the earlier code. If its state is in a database, then also run \`raft-sidecar repair ${member}\`. Run \`raft-sidecar repair --accept\` only if nothing but the wording of results has changed, because the new code then decides acknowledged commands again. ${optOut}`
 }
