@@ -168,7 +168,7 @@ const calls: Calls = {
     raft.transaction({ if: conditions, then: changes }, defined({ idempotencyKey })),
   proposeBatch: ({ commands = [], ...options }) => raft.proposeBatch(commands, defined(options)),
   barrier: ({ timeout = 30_000, ...options }) => raft.barrier({ ...options, timeoutMs: timeout }),
-  skip: ({ index, ...options }) => raft.skip(Number(index), options),
+  skip: ({ index, ...options }) => raft.skip(Number(index), defined(options)),
   leader: () => raft.leader(),
   propose: ({ command, timeout, ...options }) => raft.propose(command, defined({ ...options, timeoutMs: timeout })),
 }
