@@ -48,7 +48,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'A node refuses a listener whose position belongs to another history. If the log has already passed that position, the node notices this only by comparing `positionTimestamp` with its own entry there.',
     'After a recovery, a machine that joins may have other commands under the last indexes. Its node notices that only if it gets the kept commands, so let the machines join within a day. Do not copy such a database to the recovered machine.',
     'A listener that saves no timestamp can stop at one of those last indexes although its database is right, also after a later restore that has accepted its dump. `status` then names the positions that need no timestamp.',
-    'After a restore, a recovery or an undo, no node notices that an application without a saved position has commands that were lost. That holds for hooks too. Empty the application, or load an earlier copy.',
+    'After a restore, a recovery or an undo, no node notices that a listener without a saved position has commands that were lost. Empty its database, or load an earlier copy.',
   ],
   Restores: [
     'A backup of release 0.9 or earlier may record the time of an entry that it lacks. If `restore --until` names exactly that millisecond, it can succeed without the last writes up to that time.',
@@ -73,7 +73,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'Removing one side of a difference can end its report. Repair first, and run `raft-sidecar compare` when absent members return.',
     'A repair needs a running member with a right state. A difference from an absent member stays reported.',
     'A leader whose instance is [set aside](../machines/differences.md) still sends its snapshot if writes cannot continue otherwise.',
-    'A barrier does not protect against an instance that loses its state afterwards, or that does not report its position.',
+    'A barrier does not protect against an instance that loses its state afterwards.',
     'Skipping a command is safe only if `GET /position` waits for a batch in progress.',
     'A skip does not ask a node that has left or was removed, so its instance may have applied the command.',
     'A node saves once a second how far its instance has ever applied the commands, and a skip up to there needs `--force`. If a node crashes before that save, and its instance loses its state, a skip does not know that the instance applied those last commands.',

@@ -415,11 +415,7 @@ export class Clients {
     calledMs: number,
   ): { readonly json: string | null } | null {
     const { position, atMs } = app.told
-    if (
-      !app.hidesPosition &&
-      !app.seemsToLackPosition &&
-      (atMs < calledMs || position < this.#invariants.lastTaken(index))
-    ) {
+    if (atMs < calledMs || position < this.#invariants.lastTaken(index)) {
       const message = `${id} reads at ${index}; its application said that it is at ${position}, ${calledMs - atMs} ms before it was asked`
       this.#world.violated('reads are of what the application holds', message)
     }

@@ -160,12 +160,10 @@ export const excusedOutcomes = {
     what: 'After an undo, a fencing token may be lower than one of the abandoned cluster.',
     guarantees: ['lowers the fencing tokens again.'],
   },
-  'hooks ahead': {
+  'listener ahead': {
     files: ['worst-day/disasters.ts'],
-    what: 'The operator replaces the state of an application without a position, although no node asks.',
-    guarantees: [
-      'After a restore, a recovery or an undo, no node notices that an application without a saved position',
-    ],
+    what: 'The operator replaces the state of a listener without a position, although no node asks.',
+    guarantees: ['After a restore, a recovery or an undo, no node notices that a listener without a saved position'],
   },
   'quiet gap': {
     files: ['worst-day/settle.ts'],
@@ -257,11 +255,8 @@ export const excusedOutcomes = {
   },
   'read of a lost state': {
     files: ['clients.ts'],
-    what: 'A read does not count if its instance has lost its state, or seems to lack `GET /position`.',
-    guarantees: [
-      'A barrier does not protect against an instance that loses its state afterwards',
-      'or that does not report its position.',
-    ],
+    what: 'A read does not count if its instance has lost its state.',
+    guarantees: ['A barrier does not protect against an instance that loses its state afterwards'],
   },
   'skip after removal': {
     files: ['invariants/snapshots.ts', 'invariants/invariants.ts', 'world/application.ts'],

@@ -56,8 +56,6 @@ const erasureBoundMs = 60_000
 
 /** The status names a silent member whose listener holds the log back after a minute, here on the slowest clock. */
 const silentListenerMs = 75_000
-/** If GET /position has only answered 404, a node asks again after ten seconds, here on the slowest clock. */
-const absentHookMs = 12_500
 /** Time for all nodes to start and to meet each other. */
 const meetingMs = 1000
 
@@ -183,8 +181,7 @@ class Simulation {
   /** No client writes any more, so the nodes themselves have to notice that the applications have lost their state. */
   #restartApplications(core: readonly Member[], isWell: () => boolean): void {
     for (const { app } of core) app?.restart()
-    const unaskedMs = core.some(({ app }) => app?.seemsToLackPosition) ? absentHookMs / this.#world.pace : 0
-    this.#runUntil(isWell, 'applications get their state back', core, this.#boundMs + unaskedMs)
+    this.#runUntil(isWell, 'applications get their state back', core, this.#boundMs)
     this.#checkStates(core)
     this.#deviation?.checkEnd(core)
   }

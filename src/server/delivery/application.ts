@@ -13,7 +13,7 @@ import { CursorSaver, type CursorStore } from './shared/cursor.ts'
 export { connectListener } from './listener/connect.ts'
 
 export interface ApplicationOptions
-  extends Omit<DeliveryOptions, 'hooks' | 'gate' | 'cursor' | 'highest' | 'resultStore' | 'onRefilled'> {
+  extends Omit<DeliveryOptions, 'hooks' | 'gate' | 'highest' | 'resultStore' | 'onRefilled'> {
   /** APP_URL: http or https, with or without a path. */
   readonly url: string
   /** Path of the health check, with or without a query. Null when there is no health check. */
@@ -25,7 +25,6 @@ export interface ApplicationOptions
   readonly secrets: readonly string[]
   /** APP_HEADERS */
   readonly headers?: AppHeaders
-  readonly cursor: CursorStore
   readonly highest: CursorStore
   readonly acquired: AcquiredStore
   /** The newest term that this node knows. */
@@ -55,7 +54,6 @@ export function connectApplication(options: ApplicationOptions): Application {
     ...options,
     hooks,
     gate,
-    cursor: new CursorSaver(options.cursor, clock, logger),
     highest: new CursorSaver(options.highest, clock, logger),
     resultStore: options.results,
     onRefilled: () => leadership.repeat(),

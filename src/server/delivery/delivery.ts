@@ -18,7 +18,7 @@ export interface DeliveryOptions extends Omit<LoopOptions, 'results' | 'marker' 
 
 const unknownInstance = { machine: null, machineProblem: null, knownVersion: null, digest: null, repair: null }
 
-/** Limit for saving the cursor and the results at a stop. */
+/** Limit for saving the highest position and the results at a stop. */
 const saveTimeoutMs = 2000
 
 export class ApplicationDelivery implements HookReceiver {
@@ -68,11 +68,7 @@ export class ApplicationDelivery implements HookReceiver {
   }
 
   get warning(): string | null {
-    const { doubt } = this.#marker
-    if (!this.#loop?.parts.at.usesCursor) return doubt
-    const lack =
-      'The application has no GET /position hook, so a restart that empties its state goes unnoticed: add that hook'
-    return doubt === null ? lack : `${doubt}. ${lack}`
+    return this.#marker.doubt
   }
 
   get rejected(): HookReceiver['rejected'] {
@@ -90,8 +86,7 @@ export class ApplicationDelivery implements HookReceiver {
     return this.#loop?.instance ?? unknownInstance
   }
 
-  confirm(): Promise<void> | null {
-    if (this.#loop?.parts.at.usesCursor && !this.#loop.parts.at.hasReported) return null
+  confirm(): Promise<void> {
     const confirmation = this.#confirmations.wait()
     if (this.#closing === null) this.#loop?.parts.state.sleeper.wake()
     else this.#confirmations.refuse('all', 'this node is closing')
@@ -107,10 +102,7 @@ export class ApplicationDelivery implements HookReceiver {
     state.resume()
     await confirmation
     if (index <= at.appliedIndex) return 'applied'
-    if (this.rejected?.index === index) return 'rejected'
-    // Such an application may have applied the command before this node crashed, after its position was saved last.
-    if (at.usesCursor) throw new Error('the application does not report its position')
-    return 'waiting'
+    return this.rejected?.index === index ? 'rejected' : 'waiting'
   }
 
   answerTo(index: number): ApplicationResult {
@@ -157,8 +149,8 @@ export class ApplicationDelivery implements HookReceiver {
     const { source } = this.#loop.parts
     await this.#loop.stop()
     const saved = this.#results.save(source).catch((error) => this.#warn('Cannot save the results of commands', error))
-    const { cursor, highest, clock } = this.#options
-    await atMost(saveTimeoutMs, Promise.all([cursor.close(), highest.close(), saved]), clock)
+    const { highest, clock } = this.#options
+    await atMost(saveTimeoutMs, Promise.all([highest.close(), saved]), clock)
   }
 
   async #learnFromSnapshot({ source, events }: DeliveryParts): Promise<void> {

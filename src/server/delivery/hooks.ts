@@ -85,11 +85,8 @@ export interface StateToRestore extends ApplicationState {
 
 /** One call at a time, except that `apply` may be called while the body of a state is being read. */
 export interface ApplicationHooks {
-  /**
-   * Index of the last command that the application has applied. Null when it does not have this hook. Throws when there
-   * is no usable answer.
-   */
-  position(): Promise<number | null>
+  /** Index of the last command that the application has applied. Throws when there is no usable answer. */
+  position(): Promise<number>
   /** What the application said about itself in its last answer to `position`. */
   readonly description: Description
   /** Whether the connection has closed since that answer. Another process may serve the hooks now. */

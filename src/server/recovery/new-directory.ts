@@ -171,10 +171,9 @@ async function saveDelivered({ disk, directory, delivered }: RestoreOptions): Pr
     await file.close()
   }
   // Create the cursor file only if there is something to save. Its existence means that this node has had webhooks.
-  if (!delivered?.position && !delivered?.trustedFrom) return
+  if (!delivered?.trustedFrom) return
   const cursor = await Cursor.open(disk, directory)
   await cursor.trust.save(delivered.trustedFrom)
-  await cursor.save(delivered.position)
   await cursor.close()
 }
 

@@ -110,12 +110,7 @@ function deliveredOf({
   hadHooks,
   isUndone,
 }: Survivor): NonNullable<ClusterPlan['delivered']> {
-  // Keep the application's position even if damage has cut the log short of it. The application is then restored from a
-  // snapshot.
-  const hooks = {
-    position: cursor.position,
-    trustedFrom: hadHooks ? cursor.trustedFrom || identity.after.index + 1 : 0,
-  }
+  const hooks = { trustedFrom: hadHooks ? cursor.trustedFrom || identity.after.index + 1 : 0 }
   // Drop the listener's position if it lies beyond the log, or may come from a later cluster that `reset --undo` left.
   // The listener is then called immediately, and must report its position before a read barrier passes.
   if (place === null || place.position > last.index || isUndone) return { ...hooks, place: null }

@@ -5,10 +5,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ApplicationDelivery } from '../../../src/server/delivery/delivery.ts'
 import { watch } from '../node/watched.ts'
-import { command, down, ScriptedHooks, setUpAt } from './kit.ts'
+import { command, down, setUpAt } from './kit.ts'
 
 function confirm(delivery: ApplicationDelivery) {
-  return watch(delivery.confirm() ?? assert.fail('The application has no GET /position hook'))
+  return watch(delivery.confirm())
 }
 
 test('a confirmation asks an idle application for its position', async () => {
@@ -61,12 +61,6 @@ test('a confirmation waits until the application answers again', async () => {
   await clock.advance(60_000)
   assert.equal(confirmation.state, 'resolved')
   assert.equal(delivery.appliedIndex, 4)
-})
-
-test('an application without GET /position cannot be confirmed', async () => {
-  const hooks = new ScriptedHooks()
-  hooks.told = null
-  assert.equal((await setUpAt(3, { hooks })).delivery.confirm(), null)
 })
 
 test('closing rejects pending and new confirmations', async () => {

@@ -345,9 +345,7 @@ test('an application whose position is before store entries has not lost its sta
 })
 
 test('an application that keeps answering 409 with other positions does not cause a tight loop of requests', async () => {
-  const hooks = new ScriptedHooks()
-  hooks.told = null
-  const { log, clock, alarms, delivery, start } = setUp({ hooks })
+  const { hooks, log, clock, alarms, delivery, start } = setUp()
   log.append(...commands(1, 4))
   hooks.script.push(...[1, 2, 1, 2, 1, 2].map((position) => ({ type: 'elsewhere', position }) as const))
   start()
@@ -445,103 +443,13 @@ test('delivery reads the log again after a failed read', async () => {
   assert.equal(delivery.appliedIndex, 1)
 })
 
-// An application without GET /position
-
-test('an application without GET /position continues after the cursor, which is never ahead of an acknowledgement', async () => {
-  const cursor = new MemoryCursor(2)
-  const hooks = new ScriptedHooks()
-  hooks.told = null
-  hooks.holds = true
-  const { log, clock, delivery, start } = setUp({ hooks, cursor, maxBatchCommands: 1 })
-  log.append(...commands(1, 4), entry({ term: 3, index: 5, kind: 'noop' }))
-  start()
-  delivery.commit(5)
-  await clock.settle()
-  assert.deepEqual(hooks.calls, ['position', '2: 3'])
-  assert.deepEqual(cursor.saves, [])
-  hooks.release()
-  await clock.settle()
-  assert.deepEqual(cursor.saves, [3])
-  hooks.release()
-  await clock.settle()
-  assert.equal(delivery.appliedIndex, 5)
-  assert.deepEqual(cursor.saves, [3])
-  await clock.advance(1000)
-  assert.deepEqual(cursor.saves, [3, 4])
-})
-
-test('delivery warns about an application without GET /position, because its restarts cannot be detected', async () => {
-  const hooks = new ScriptedHooks()
-  const { clock, delivery, start } = setUp({ hooks })
-  assert.equal(delivery.warning, null)
-  hooks.told = null
-  start()
-  await clock.settle()
-  assert.match(delivery.warning ?? '', /no GET \/position hook.*add that hook/)
-  assert.equal(delivery.blocked, null)
-})
-
-test('after each crash, delivery continues from the cursor and leaves out no command', async () => {
-  const cursor = new MemoryCursor()
-  const log = new FakeLog()
-  log.append(...commands(1, 50))
-  const delivered = new Set<number>()
-  for (let life = 0; life < 12; life++) {
-    const hooks = new ScriptedHooks()
-    hooks.told = null
-    const { clock, delivery, start } = setUp({ hooks, cursor, log, maxBatchCommands: 3 })
-    start()
-    // Each process commits more commands than the one before, and crashes at a different time.
-    for (let index = 1; index <= Math.min(50, (life + 1) * 5); index += 2) {
-      delivery.commit(index)
-      await clock.advance(life * 40)
-    }
-    for (const call of hooks.calls) {
-      for (const index of call.split(': ')[1]?.split(' ').map(Number) ?? []) delivered.add(index)
-    }
-    for (let index = 1; index <= cursor.saved; index++) assert.ok(delivered.has(index), `${index} was left out`)
-  }
-  assert.ok(cursor.saved > 40)
-})
-
-test('the cursor moves back when the application reports an earlier position', async () => {
-  const cursor = new MemoryCursor(3)
-  const hooks = new ScriptedHooks()
-  hooks.told = null
-  hooks.script.push({ type: 'elsewhere', position: 1 })
-  hooks.holds = true
-  const { log, clock, delivery, start } = setUp({ hooks, cursor })
-  log.append(...commands(1, 4))
-  start()
-  delivery.commit(4)
-  await clock.settle()
-  hooks.release()
-  await clock.settle()
-  assert.deepEqual(cursor.saves, [1])
-  hooks.release()
-  await clock.advance(1000)
-  assert.deepEqual(cursor.saves, [1, 4])
-})
-
-test('the cursor is not used for an application that reports its position', async () => {
-  const cursor = new MemoryCursor(3)
-  const { hooks, log, clock, delivery, start } = setUp({ cursor })
-  log.append(...commands(1, 4))
-  start()
-  delivery.commit(4)
-  await clock.advance(5000)
-  assert.deepEqual(hooks.calls, ['position', '0: 1 2 3 4', 'position'])
-  assert.deepEqual(cursor.saves, [])
-})
-
 // Closing
 
-test('closing waits for the answer to the batch in flight, counts that answer, and saves the cursor', async () => {
-  const cursor = new MemoryCursor()
+test('closing waits for the answer to the batch in flight, counts that answer, and saves the position', async () => {
+  const highest = new MemoryCursor()
   const hooks = new ScriptedHooks()
-  hooks.told = null
   hooks.holds = true
-  const { log, clock, delivery, start } = setUp({ hooks, cursor, maxBatchCommands: 1 })
+  const { log, clock, delivery, start } = setUp({ hooks, highest, maxBatchCommands: 1 })
   log.append(...commands(1, 2))
   start()
   delivery.commit(2)
@@ -552,7 +460,7 @@ test('closing waits for the answer to the batch in flight, counts that answer, a
   hooks.release()
   await closed
   assert.equal(delivery.appliedIndex, 1)
-  assert.equal(cursor.saved, 1)
+  assert.equal(highest.saved, 1)
   await clock.advance(60_000)
   assert.deepEqual(hooks.calls, ['position', '0: 1'])
   assert.deepEqual(clock.dueInMs, [])

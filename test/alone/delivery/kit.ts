@@ -37,8 +37,8 @@ export class ScriptedHooks implements ApplicationHooks {
   readonly script: (Reply | ApplyAnswer)[] = []
   /** Calls in order. Consecutive requests for the position count as one. */
   readonly calls: string[] = []
-  /** Position that the application reports. Null: it has no GET /position hook. */
-  told: number | null | Error = 0
+  /** Position that the application reports. */
+  told: number | Error = 0
   inFlight = 0
   mostInFlight = 0
   /** While set, answers to batches wait for `release`. */
@@ -56,7 +56,7 @@ export class ScriptedHooks implements ApplicationHooks {
   #position = 0
   readonly #held: (() => void)[] = []
 
-  async position(): Promise<number | null> {
+  async position(): Promise<number> {
     if (this.calls.at(-1) !== 'position') this.calls.push('position')
     if (this.told instanceof Error) throw this.told
     return this.told
@@ -89,7 +89,7 @@ export class ScriptedHooks implements ApplicationHooks {
   /** Moves the application to another position, as a restart or a restore does. */
   moveTo(position: number): void {
     this.#position = position
-    if (this.told !== null) this.told = position
+    this.told = position
   }
 
   async snapshot(): Promise<ApplicationState | null> {
@@ -219,7 +219,6 @@ export function recordLog(alarms: string[]): Logger {
 }
 
 export interface Setup {
-  readonly cursor?: CursorStore
   readonly highest?: CursorStore
   readonly results?: ResultStore
   readonly suspicion?: SuspicionStore
@@ -239,7 +238,6 @@ export function setUp({ hooks = new ScriptedHooks(), ...setup }: Setup & { reado
 export function setUpWith<Hooks extends ApplicationHooks>(
   hooks: Hooks,
   {
-    cursor = new MemoryCursor(),
     highest = new MemoryCursor(),
     results = new MemoryResults(),
     suspicion = new Saved<Suspicion | null>(null),
@@ -258,7 +256,6 @@ export function setUpWith<Hooks extends ApplicationHooks>(
   const logger = recordLog(alarms)
   const delivery: ApplicationDelivery = new ApplicationDelivery({
     hooks,
-    cursor: new CursorSaver(cursor, clock, logger),
     // With its own clock, the pause between two saves does not appear among the timers that tests compare.
     highest: new CursorSaver(highest, new FakeClock(), logger),
     resultStore: results,

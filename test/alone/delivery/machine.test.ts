@@ -176,19 +176,6 @@ describe('results', () => {
     await clock.settle()
     assert.deepEqual([events, delivery.answerTo(2)], [['2 [2] null'], { type: 'unknown' }])
   })
-
-  test('of an application without a position are compared only when the command cannot be a repeat', async () => {
-    const hooks = new ScriptedHooks()
-    hooks.told = null
-    const { log, clock, delivery } = await setUpAt(2, { hooks })
-    for (const index of [3, 4, 5]) {
-      if (index === 4) hooks.script.push(down)
-      log.append(command(index))
-      delivery.commit(index)
-      await clock.advance(1000)
-    }
-    assert.deepEqual([delivery.appliedIndex, log.rules.compared], [5, [3, 5]])
-  })
 })
 
 describe('a digest', () => {

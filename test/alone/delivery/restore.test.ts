@@ -7,7 +7,7 @@ import { exitCodes, FatalError, InvalidSnapshotError } from '../../../src/server
 import { pollMs } from '../../../src/server/delivery/shared/obstacle.ts'
 import { FakeLog, FakeSnapshot } from '../../tools/delivery/fixtures.ts'
 import { entry } from '../../tools/entries.ts'
-import { commands, down, failure, MemoryCursor, ScriptedHooks, setUp, setUpAt } from './kit.ts'
+import { commands, down, failure, type ScriptedHooks, setUp, setUpAt } from './kit.ts'
 
 /** A log with the entries 8 to 10. Command 6 is the last command in the snapshot at 7. */
 function compactedLog(): FakeLog {
@@ -445,23 +445,6 @@ for (const [name, prepare] of [
     await delivery.close()
   })
 }
-
-test('the cursor follows a restore only after the application has acknowledged it', async () => {
-  const cursor = new MemoryCursor(2)
-  const hooks = new ScriptedHooks()
-  hooks.told = null
-  hooks.holdsSnapshots = true
-  const { clock, delivery, start } = setUp({ hooks, cursor, log: compactedLog() })
-  start()
-  delivery.commit(7)
-  await clock.advance(5000)
-  assert.deepEqual(hooks.calls, ['position', 'restore 6'])
-  assert.equal(cursor.saved, 2)
-  hooks.release()
-  await clock.settle()
-  assert.equal(cursor.saved, 6)
-  assert.equal(delivery.appliedIndex, 7)
-})
 
 test('closing during a restore stops reading the snapshot, and counts the restore only if it completes within 2 seconds', async () => {
   for (const isQuick of [true, false]) {

@@ -66,52 +66,6 @@ test('a rejected command is offered again as soon as the application is back fro
   assert.equal(delivery.appliedIndex, 2)
 })
 
-test('while a position hook that has answered gives 404, no barrier passes, and an emptied instance is refilled', async () => {
-  const { hooks, clock, delivery } = await setUpAt(2)
-  hooks.told = null
-  await clock.advance(5000)
-  let isConfirmed = false
-  void delivery.confirm()?.then(() => {
-    isConfirmed = true
-  })
-  await clock.advance(5000)
-  assert.equal(isConfirmed, false)
-  assert.match(delivery.blocked ?? '', /not found now/)
-  hooks.told = 0
-  await clock.advance(1000)
-  assert.deepEqual([isConfirmed, delivery.blocked, hooks.calls.filter(isBatch)], [true, null, ['0: 1 2']])
-})
-
-test('an application that drops its position hook still gets commands, and is still asked', async () => {
-  const { hooks, log, clock, delivery } = await setUpAt(1)
-  hooks.told = null
-  await clock.advance(1000)
-  log.append(command(2))
-  delivery.commit(2)
-  await clock.settle()
-  assert.deepEqual([delivery.appliedIndex, delivery.blocked], [2, null])
-  await delivery.confirm()
-  hooks.told = 0
-  await clock.advance(1000)
-  assert.deepEqual(hooks.calls.filter(isBatch), ['1: 2', '0: 1 2'])
-})
-
-// Seed 482967053, a false alarm: on a slow clock, these ten seconds lasted longer than the simulator waited.
-test('a node that starts amid 404s remembers the position hook, or otherwise finds it soon', async () => {
-  const known = new Saved(false)
-  await setUpAt(0, { positionHook: known })
-  for (const positionHook of [known, new Saved(false)]) {
-    const { hooks, clock, delivery, start } = setUp({ positionHook })
-    hooks.told = null
-    start()
-    await clock.settle()
-    assert.equal(delivery.blocked !== null, positionHook === known)
-    hooks.told = 0
-    await clock.advance(10_000)
-    assert.deepEqual([delivery.blocked, delivery.warning, positionHook.saved], [null, null, true])
-  }
-})
-
 function failingAt(index: number, answer: Reply): Reply[] {
   return Array(50).fill(((after, batch) =>
     (batch.some((each) => each.index === index) ? answer : take)(after, batch)) as Reply)
@@ -175,19 +129,4 @@ test('a batch that hangs at a stop goes one at a time after the start, and its c
   )
   const third = await run(false)
   assert.deepEqual([third.namedAtStart, third.delivery.stopsAt, suspicion.saved], [2, null, null])
-})
-
-test('a position hook whose first answer was a 404 is found under constant load', async (t) => {
-  const { hooks, log, clock, delivery, start } = setUp()
-  t.mock.method(hooks, 'position', async () => null, { times: 1 })
-  start()
-  await clock.settle()
-  assert.equal(delivery.confirm(), null)
-  for (let index = 1; index <= 24; index++) {
-    log.append(command(index))
-    delivery.commit(index)
-    await clock.advance(500)
-  }
-  assert.equal(delivery.warning, null)
-  assert.notEqual(delivery.confirm(), null)
 })

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { FakeSnapshot } from '../../tools/delivery/fixtures.ts'
 import { entry } from '../../tools/entries.ts'
 import { watch } from '../node/watched.ts'
-import { command, commands, down, MemoryCursor, type Reply, ScriptedHooks, setUp, setUpAt, take } from './kit.ts'
+import { command, commands, down, MemoryCursor, type Reply, setUp, setUpAt, take } from './kit.ts'
 
 const rejecting =
   (index: number): Reply =>
@@ -115,18 +115,16 @@ test('skipped commands are also left out after a restore from a snapshot', async
   assert.deepEqual(events, ['restored 6', '9 [7 9] ["r7","r9"]'])
 })
 
-test('the cursor never names a skipped command', async () => {
-  const cursor = new MemoryCursor()
-  const hooks = new ScriptedHooks()
-  hooks.told = null
-  const { log, clock, delivery, start } = setUp({ hooks, cursor })
+test('the highest position is never a skipped command', async () => {
+  const highest = new MemoryCursor()
+  const { log, clock, delivery, start } = setUp({ highest })
   log.append(...commands(1, 2))
   log.skipped.add(2)
   start()
   delivery.commit(2)
   await clock.advance(5000)
   assert.equal(delivery.appliedIndex, 2)
-  assert.deepEqual(cursor.saves, [1])
+  assert.deepEqual(highest.saves, [1])
 })
 
 test('the retry of a failed batch leaves out a command that was skipped meanwhile', async () => {
@@ -258,12 +256,4 @@ test('the state of a held command is unknown while the application does not answ
   await assert.rejects(delivery.stateOfCommand(2), /refused/)
   await clock.settle()
   await assert.rejects(delivery.stateOfCommand(2), /refused/)
-})
-
-test('without GET /position, it is unknown whether the application has applied a command that it never acknowledged', async () => {
-  const hooks = new ScriptedHooks()
-  hooks.told = null
-  const { delivery } = await setUpAt(1, { hooks })
-  assert.equal(await delivery.stateOfCommand(1), 'applied')
-  await assert.rejects(delivery.stateOfCommand(2), /does not report its position/)
 })

@@ -372,17 +372,14 @@ for (const [path, hook] of [
   })
 }
 
-function meaningOf(position: number | null | RegExp): string {
-  if (position instanceof RegExp) return 'is an error'
-  return position === null ? 'means that the hook does not exist' : `gives the position ${position}`
+function meaningOf(position: number | RegExp): string {
+  return position instanceof RegExp ? 'is an error' : `gives the position ${position}`
 }
 
-const positions: readonly [name: string, answer: Answer, position: number | null | RegExp][] = [
+const positions: readonly [name: string, answer: Answer, position: number | RegExp][] = [
   ['200 with a position', reply(200, { position: 12 }), 12],
   ['200 with 0', reply(200, { position: 0 }), 0],
-  ['404', reply(404), null],
-  ['405', reply(405), null],
-  ['501', reply(501), null],
+  ['200 with 1', reply(200, { position: 1 }), /never a command, .*: set its position/],
   ['200 without position', reply(200, {}), /: answer 200 \{"position":N\}/],
   ['200 with a body that is not JSON', reply(200, 'OK'), /: answer 200 \{"position":N\}/],
   ['200 with a negative position', reply(200, { position: -1 }), /: answer 200 \{"position":N\}/],

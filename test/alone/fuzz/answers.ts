@@ -50,7 +50,6 @@ async function runNode({ inputs, seed, progress }: FuzzOptions): Promise<void> {
     secrets: [],
     maxBatchCommands,
     maxBatchBytes: 1024 * 1024,
-    cursor: { load: () => 0, save: async () => {} },
     highest: { load: () => 0, save: async () => {} },
     suspicion: { load: () => null, save: async () => {} },
     trust: { load: () => 0, save: async () => {} },

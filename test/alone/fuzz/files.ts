@@ -90,7 +90,7 @@ async function otherSlotFiles(): Promise<Files> {
   const run = { number: 1, id: 'feedfacefeedface', former: [] }
   await knownPeers.save(new Map([['n2', { incarnation: 'cafe', run, currentTerm: 1, lastIndex: 5 }]]))
   const cursor = await Cursor.open(disk, directory)
-  await cursor.save(3)
+  await cursor.highest.save(3)
   return machine.files()
 }
 

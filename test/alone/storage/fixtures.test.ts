@@ -97,7 +97,7 @@ for (const version of ['0.4', '0.7'])
       await check(directory, fixture)
 
       const cursor = await Cursor.open(nodeDisk, directory)
-      assert.equal(cursor.load(), deliveredThrough)
+      assert.equal(cursor.highest.load(), deliveredThrough)
       await cursor.close()
 
       const known = await KnownPeersFile.open(nodeDisk, directory)

@@ -58,8 +58,8 @@ const fillInstalled: Fill = async ({ save, storage }) => {
 async function writeCompanions(machine: MemoryDisk): Promise<void> {
   const disk = machine.mount()
   const cursor = await Cursor.open(disk, directory)
-  await cursor.save(deliveredThrough - 1)
-  await cursor.save(deliveredThrough)
+  await cursor.highest.save(deliveredThrough - 1)
+  await cursor.highest.save(deliveredThrough)
   await cursor.close()
   const known = await KnownPeersFile.open(disk, directory)
   await known.save(knownPeers)

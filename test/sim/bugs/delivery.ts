@@ -188,13 +188,12 @@ export const deliveryBugs: readonly PlantedBug[] = [
   },
   {
     ...bug(
-      'cursor ahead of the application',
-      'server/delivery/loop/position.ts',
-      'this.#cursor.note(position)',
-      'this.#cursor.note(position + 1)',
+      'batch that got a 409 counted as sent',
+      'server/delivery/loop/sender.ts',
+      "if (answer.type !== 'elsewhere') this.#locator.sent",
+      'this.#locator.sent',
     ),
-    directed:
-      'test/alone/delivery/delivery.test.ts: an application without GET /position continues after the cursor, which is never ahead of an acknowledgement',
+    directed: 'test/alone/delivery/shared-database.test.ts: delivery stops at the third time',
   },
   {
     ...bug(

@@ -136,10 +136,6 @@ const comparisonBugs: readonly PlantedBug[] = [
   inHistories(
     bug('unseen result taken for a difference', comparer, 'else if (own !== null && disputes', 'else if (disputes'),
   ),
-  {
-    ...bug('repeated command compared', 'server/delivery/loop/sender.ts', 'return mayBeRepeat ?', 'return false ?'),
-    directed: 'test/alone/delivery/machine.test.ts: of an application without a position are compared only when',
-  },
   shownBy(
     'slow/versions',
     'the digest of a release that has just started',

@@ -449,7 +449,6 @@ export class Machine {
     return new ApplicationDelivery({
       hooks: database.hooksFor(owner),
       resultStore,
-      cursor: new CursorSaver(cursor, clock, logger),
       highest: new CursorSaver(cursor.highest, clock, logger),
       suspicion: cursor.suspicion,
       positionHook: cursor.positionHook,

@@ -23,7 +23,7 @@ export function play(cast: Cast, script: (scene: Scene, ...hosts: Host[]) => voi
   const machine = { deterministic: true, digest: false, firstRelease: 1, isUpgraded: false, ...cast.machine }
   const app = {
     memory,
-    hidesPosition: false,
+    lacksPositionHook: false,
     offersSnapshots: true,
     rejectedShare: 0,
     rejecting: 'all',

@@ -14,7 +14,7 @@ const maxLogEntries = 60
 const maxValues = Math.ceil((threshold * 16_384 + maxLogEntries * 8192) / valueBytes) + 1
 const app: AppProfile = {
   memory: 'durable',
-  hidesPosition: false,
+  lacksPositionHook: false,
   offersSnapshots: true,
   rejectedShare: 0,
   rejecting: 'all',

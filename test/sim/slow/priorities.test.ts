@@ -12,7 +12,7 @@ const minuteMs = 60_000
 function profileWith(priorities: readonly number[]): Profile {
   const app = {
     memory: 'durable',
-    hidesPosition: false,
+    lacksPositionHook: false,
     offersSnapshots: true,
     rejectedShare: 0,
     rejecting: 'all',

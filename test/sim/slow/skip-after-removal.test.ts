@@ -7,7 +7,7 @@ import { rejectedMark } from '../world/application.ts'
 
 const app = {
   memory: 'durable',
-  hidesPosition: false,
+  lacksPositionHook: false,
   offersSnapshots: true,
   rejectedShare: 0,
   rejecting: 'all',

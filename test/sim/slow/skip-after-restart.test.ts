@@ -8,7 +8,13 @@ import type { Member } from '../member.ts'
 import { calmProfile, Scene } from '../scene.ts'
 import { rejectedMark } from '../world/application.ts'
 
-const app = { memory: 'none', hidesPosition: false, offersSnapshots: true, rejectedShare: 0, rejecting: 'all' } as const
+const app = {
+  memory: 'none',
+  lacksPositionHook: false,
+  offersSnapshots: true,
+  rejectedShare: 0,
+  rejecting: 'all',
+} as const
 
 const losses: Record<string, (member: Member, scene: Scene) => void> = {
   'a deployment': (member) => member.app?.undoFix(),

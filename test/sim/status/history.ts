@@ -82,7 +82,7 @@ function profileOf({ members, learners, receiver, probing = 'no probes', priorit
   const profile = { ...calm, learners, priorities, reserveBytes: 40_000, checksStatus: true }
   if (receiver === 'listener') return { ...profile, listener: 'plain', probing }
   const machine = { deterministic: true, digest: true, firstRelease: 1, isUpgraded: false }
-  const hooks = { hidesPosition: false, offersSnapshots: true }
+  const hooks = { lacksPositionHook: false, offersSnapshots: true }
   return { ...profile, app: { ...hooks, memory: receiver, rejectedShare: 0, rejecting: 'all', machine } }
 }
 

@@ -143,7 +143,6 @@ export class Sidecars implements Stack {
     const cursor = await Cursor.open(disk, directory)
     const application = connectApplication({
       ...common,
-      cursor,
       acquired: cursor.leadership,
       suspicion: cursor.suspicion,
       positionHook: cursor.positionHook,

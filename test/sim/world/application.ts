@@ -21,7 +21,7 @@ import { type Description, undescribed } from '../../../src/server/delivery/rele
 import type { Entry } from '../../../src/server/raft/entry.ts'
 import type { Aftermath } from '../disks/aftermath.ts'
 import type { Invariants } from '../invariants/invariants.ts'
-import { ReferenceItems, resultOf } from '../invariants/reference-items.ts'
+import { ReferenceItems } from '../invariants/reference-items.ts'
 import { decodeState, encodeState, type Flaw, type State } from '../invariants/state-text.ts'
 import type { AppProfile } from '../profile.ts'
 import type { Random } from './random.ts'
@@ -51,8 +51,6 @@ interface Batch {
 interface Connection {
   description: Description
   starts: number
-  /** `doubtful`: GET /position has never answered, or a batch has followed its 404. */
-  positionHook: 'works' | 'missing' | 'doubtful'
 }
 
 export function isFlawed(result: unknown): boolean {
@@ -90,8 +88,6 @@ export class Application {
   refusesFlaws = false
   /** While it is down, a web server answers every request with 404. */
   isBehindProxy: boolean
-  /** All that the running node has seen also fits an application without GET /position. */
-  seemsToLackPosition = false
   isDown = false
   delayMs = 0.2
   /** Probability that a request fails, or that its answer is lost or malformed. */
@@ -185,10 +181,6 @@ export class Application {
     return Math.max(this.#release, 1)
   }
 
-  get hidesPosition(): boolean {
-    return this.#profile.hidesPosition
-  }
-
   valueOf(key: string): string | null {
     return this.#items.all.get(key)?.valueJson ?? null
   }
@@ -199,8 +191,7 @@ export class Application {
 
   restart(): void {
     this.#starts++
-    // An application that hides its position must keep its state, because delivery could not notice the loss.
-    if (this.#profile.memory === 'durable' || this.#profile.hidesPosition) return
+    if (this.#profile.memory === 'durable') return
     const { items, position, flaw }: State =
       this.#profile.memory === 'none' ? { items: new ReferenceItems(), position: 0 } : this.#older
     if (position > 0 && position < this.#position)
@@ -224,15 +215,15 @@ export class Application {
   }
 
   /** The hooks, as one process of the node calls them. */
-  hooksFor(owner: Owner, isHookKnown: boolean): ApplicationHooks {
-    const connection: Connection = {
-      description: undescribed,
-      starts: this.#starts,
-      positionHook: isHookKnown ? 'works' : 'doubtful',
-    }
+  hooksFor(owner: Owner): ApplicationHooks {
+    const connection: Connection = { description: undescribed, starts: this.#starts }
     const isReconnected = () => connection.starts !== this.#starts
     return {
-      position: () => this.#ask(owner, connection),
+      // Without the hook, its 404 takes one request, and the empty batch another one.
+      position: () =>
+        this.#profile.lacksPositionHook
+          ? this.#pause(owner).then(() => this.#ask(owner, connection))
+          : this.#ask(owner, connection),
       get description() {
         return connection.description
       },
@@ -244,11 +235,7 @@ export class Application {
         const versions = commands.map(({ index }) => versionAt?.(index) ?? 1)
         // Each restart closes the connection, so only a request that is on its way may meet another release.
         this.#expect(Math.max(...versions), this.#knownVersion)
-        const answer = this.#request(owner, { after, commands, versions })
-        void answer.then(({ type }) => {
-          if (type === 'applied' && connection.positionHook === 'missing') connection.positionHook = 'doubtful'
-        })
-        return answer
+        return this.#request(owner, { after, commands, versions })
       },
       snapshot: () => this.#state(owner),
       restore: (state) => {
@@ -347,22 +334,14 @@ export class Application {
     })
   }
 
-  #ask(owner: Owner, connection: Connection): Promise<number | null> {
+  #ask(owner: Owner, connection: Connection): Promise<number> {
     return new Promise((resolve, reject) => {
       this.#world.after(owner, this.#latencyMs(), () => {
-        if (this.isDown && this.isBehindProxy) {
-          connection.description = undescribed
-          if (connection.positionHook === 'works') connection.positionHook = 'missing'
-          // A suspension makes the hook's absence last longer than a minute.
-          this.seemsToLackPosition = connection.positionHook === 'doubtful' || this.#world.suspendedMs > 0
-          resolve(null)
-        } else if (this.isDown || this.#random.chance(this.failureChance)) reject(new Error('connection refused'))
+        if (this.isDown || this.#random.chance(this.failureChance)) reject(new Error('connection refused'))
         else {
           this.#told = { position: this.#position, atMs: this.#world.nowMs }
-          connection.positionHook = 'works'
-          this.seemsToLackPosition = false
           this.#describe(connection)
-          resolve(this.#profile.hidesPosition ? null : this.#position)
+          resolve(this.#position)
         }
       })
     })
@@ -416,7 +395,7 @@ export class Application {
     if (failure === 'before') return unavailable
     if (failure === 'malformed')
       return { type: 'failed', kind: 'malformed', reason: 'not the answer that was expected', retryAfterMs: null }
-    if (!this.#profile.hidesPosition && after !== this.#position) return { type: 'elsewhere', position: this.#position }
+    if (after !== this.#position) return { type: 'elsewhere', position: this.#position }
     const marked = commands.find(({ payload }) => isMarked(payload))
     if (marked !== undefined && this.#isFaulty)
       return { type: 'rejected', index: marked.index, reason: 'it is not supported' }
@@ -460,10 +439,8 @@ export class Application {
         ...(this.#flaw === 'shown' && index % 3 > 0 && { flawed: true }),
       }
     }
-    if (!this.#profile.hidesPosition)
-      this.#violated('commands are applied once', `is at ${this.#position} and gets ${index} again`)
-    // A repeated command gets its first answer, in other words.
-    return { ...resultOf(committed?.result ?? null), repeated: true }
+    this.#violated('commands are applied once', `is at ${this.#position} and gets ${index} again`)
+    return null
   }
 
   /** The position at which it must be before this command. After a fork, any marked command may have been skipped. */

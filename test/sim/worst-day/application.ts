@@ -63,10 +63,11 @@ export class Application {
   }
 
   hooksFor(owner: Owner): ApplicationHooks {
-    const { hasPosition, hasSnapshots, isMachine } = this.#around.receiver
+    const { lacksPositionHook, hasSnapshots, isMachine } = this.#around.receiver
     const machine = () => ({ version: this.release, deterministic: true, digest: false })
+    const position = () => this.#answer(owner, () => this.position)
     return {
-      position: () => this.#answer(owner, () => (hasPosition ? this.position : null)),
+      position: lacksPositionHook ? () => this.#answer(owner, () => 404).then(position) : position,
       get description() {
         return isMachine ? { machine: machine(), problem: null } : undescribed
       },
@@ -112,8 +113,7 @@ export class Application {
   }
 
   #apply(after: number, commands: readonly Entry[], versionAt?: (index: number) => number): ApplyAnswer {
-    if (this.#around.receiver.hasPosition && after !== this.position)
-      return { type: 'elsewhere', position: this.position }
+    if (after !== this.position) return { type: 'elsewhere', position: this.position }
     const rows = commands.map((command) => rowOf(command, versionAt?.(command.index)))
     return this.#take(rows) ?? { type: 'applied', results: rows.map((row) => JSON.stringify(textOf(row))) }
   }

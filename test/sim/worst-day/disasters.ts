@@ -199,7 +199,7 @@ export class Disasters {
       host.wholeFrom = wholeFrom
       host.app.mayMissBefore = Number.POSITIVE_INFINITY
       // Without a position, no node can notice that the application has gone on.
-      if (!day.receiver.hasPosition) day.world.excuse('hooks ahead')
+      if (!day.receiver.hasPosition) day.world.excuse('listener ahead')
       if (!day.receiver.hasPosition || day.random.chance(0.5)) host.app.load(rows)
     }
     return ending
@@ -224,7 +224,7 @@ export class Disasters {
   /** The other machines are reset, or replaced by new ones. `ending` is null when all machines were lost. */
   #begin(next: Era, ending: Ending | null): void {
     const day = this.#day
-    const { era, first, hosts, random, receiver } = day
+    const { era, first, hosts, random } = day
     const cluster = first.cluster as Cluster
     const before = hosts.map((host) => ({ host, rows: host.app.rows, wholeFrom: host.wholeFrom }))
     const areLost = ending === null || random.chance(0.3)
@@ -237,8 +237,6 @@ export class Disasters {
       if (areLost) host.loseDisk()
       reset(day, host)
     }
-    if (!receiver.hasPosition && !(receiver.hasSnapshots && next.hasState) && !next.beginsWith(first.app.rows))
-      if (receiver.kind === 'hooks' && day.world.excuse('hooks ahead')) first.app.load([])
     const olds = before.map(
       ({ host, ...rest }) => [host, { ...rest, old: operateOnce(day, host, lastUsed) ?? '' }] as const,
     )

@@ -67,15 +67,11 @@ function placeOf({ unixMs, operatorAheadMs }: Day, host: Host, owner: Owner): Pl
   }
 }
 
-/** Empties the node, so that it joins again. Its application keeps its state, if the product can know that state. */
+/** Empties the node, so that it joins again. Its application keeps its state. */
 export function reset(day: Day, host: Host): void {
-  const { receiver, era } = day
   operate(day, host, resetFiles)
   host.use(host.directory, null)
   host.app.mayMissBefore = Number.POSITIVE_INFINITY
-  // No node can notice that such hooks are ahead.
-  if (receiver.kind === 'hooks' && !receiver.hasPosition && !(receiver.hasSnapshots && era.hasState))
-    if (!era.beginsWith(host.app.rows)) host.app.load([])
 }
 
 /** The snapshot with which a new cluster begins is a backup too. Call it before the first start. */

@@ -6,8 +6,10 @@ import { Random } from '../world/random.ts'
 /** What each node delivers its commands to. */
 export interface Receiver {
   readonly kind: 'none' | 'hooks' | 'listener'
-  /** Hooks have GET /position, or a listener saves its position. */
+  /** It saves its position, as all hooks do. */
   readonly hasPosition?: boolean
+  /** Hooks name their position only in a 409. */
+  readonly lacksPositionHook?: boolean
   readonly hasSnapshots?: boolean
   /** It describes itself, has versions, and keeps its state in memory. */
   readonly isMachine?: boolean
@@ -19,8 +21,8 @@ export const receivers = {
   'no application': { kind: 'none' },
   hooks: { kind: 'hooks', hasPosition: true, hasSnapshots: true },
   'hooks without snapshots': { kind: 'hooks', hasPosition: true },
-  'hooks without a position': { kind: 'hooks', hasSnapshots: true },
-  'hooks with neither snapshots nor a position': { kind: 'hooks' },
+  'hooks without GET /position': { kind: 'hooks', hasPosition: true, lacksPositionHook: true, hasSnapshots: true },
+  'hooks with only /apply': { kind: 'hooks', hasPosition: true, lacksPositionHook: true },
   machines: { kind: 'hooks', hasPosition: true, hasSnapshots: true, isMachine: true },
   'listeners with a timestamp': { kind: 'listener', hasPosition: true, hasTimestamp: true },
   'listeners without a timestamp': { kind: 'listener', hasPosition: true },

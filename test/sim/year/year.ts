@@ -33,7 +33,14 @@ export function yearProfile(seed: number): Profile {
     arePermanent: true,
     hasSessions: true,
     checksStatus: true,
-    app: { memory: 'none', hidesPosition: false, offersSnapshots: true, rejectedShare: 0, rejecting: 'all', machine },
+    app: {
+      memory: 'none',
+      lacksPositionHook: false,
+      offersSnapshots: true,
+      rejectedShare: 0,
+      rejecting: 'all',
+      machine,
+    },
     // A short log reaches its full length within the first weeks.
     raft: { ...calm.raft, maxLogEntries: 50 },
     segmentBytes: 8192,

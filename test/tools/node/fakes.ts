@@ -344,7 +344,7 @@ export class FakeDelivery implements HookReceiver {
   /** The known results of commands with an idempotency key, by index. */
   readonly answers = new Map<number, ApplicationResult>()
   /** The promise that `confirm` returns. */
-  confirm: () => Promise<void> | null = () => null
+  confirm: () => Promise<void> = async () => {}
   stateOfCommand: HookReceiver['stateOfCommand'] = async (index) => (index <= this.appliedIndex ? 'applied' : 'waiting')
   /** The state that the application returns for a snapshot. */
   state: () => Promise<AsyncIterable<Uint8Array> | null> = async () => this.stateOf(['state'])

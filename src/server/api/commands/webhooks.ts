@@ -60,7 +60,7 @@ const ApplyRequest = Type.Object({
   cluster: Type.String({ description: 'Name of the cluster' }),
   node: Type.String({ description: 'Name of the node that sends the request' }),
   after: Type.Integer({ description: 'Position that the application must have before it applies the commands' }),
-  commands: Type.Array(DeliveredCommand, inOrder),
+  commands: Type.Array(DeliveredCommand, { ...inOrder, minItems: 0 }),
 })
 const ListenerRequest = Type.Object({
   ...ApplyRequest.properties,
@@ -171,7 +171,7 @@ export const webhooks = {
     get: hook('onPosition', 'Report the position of the application', {
       target: '{APP_URL}/position',
       description:
-        'Sent at the start, after failures, and about every second while there are no commands. An application that keeps its state in memory needs this hook.',
+        'Sent at the start, after failures, and about every second while there are no commands. Without this hook, /apply must answer an empty batch with 409.',
       answers: {
         200: { description: 'Delivery continues after this position.', content: json(PositionAnswer) },
         ...notOffered,

@@ -116,6 +116,16 @@ export function judgePositionAnswer(answer: HookAnswer): number | null {
   throw new Error(`${asked}: answer 200 {"position":N}`)
 }
 
+/** Position in the answer to an empty batch, which hooks without GET /position get. Throws unless that is a 409. */
+export function judgeEmptyBatchAnswer(answer: HookAnswer): number {
+  const { position } = parseBodyFields(answer)
+  if (answer.status === 409 && isIndex(position)) return position
+  if (isAboutHook(answer.status)) throw new Error(`${describe(answer)}, ${remedy(answer, 'an apply hook')}`)
+  throw new Error(
+    `${describe(answer)} to an empty batch, and has no position hook: add GET /position, which answers 200 {"position":N} with the index of the last applied command`,
+  )
+}
+
 /** Returns the application's description of itself (`machine`) from a valid answer to GET {APP_URL}/position. */
 export function descriptionIn(answer: HookAnswer): Description {
   return judgeCapabilities(parseBodyFields(answer).machine)

@@ -26,9 +26,9 @@ export class ApplyBodyEncoder {
     this.#head = `{"cluster":${JSON.stringify(cluster)},"node":${JSON.stringify(node)},${missed}"after":`
   }
 
-  /** Returns the body of a request that only asks a listener for its position. */
-  encodeProbe(): Buffer {
-    return Buffer.from(`${this.#head}${probeAfter},"probe":true,"commands":[${tail}`)
+  /** Returns the body of a request that only asks for the position. */
+  encodeProbe(after = probeAfter): Buffer {
+    return Buffer.from(`${this.#head}${after},"probe":true,"commands":[${tail}`)
   }
 
   /** Without `versionAt`, the commands have no version. */

@@ -12,13 +12,27 @@ import type {
   StateToRestore,
 } from '../hooks.ts'
 import { undescribed } from '../release/machine.ts'
-import { descriptionIn, judgeApplyAnswer, judgeDigestAnswer, judgePositionAnswer } from './answers.ts'
+import {
+  descriptionIn,
+  judgeApplyAnswer,
+  judgeDigestAnswer,
+  judgeEmptyBatchAnswer,
+  judgePositionAnswer,
+} from './answers.ts'
 import { ApplyBodyEncoder } from './apply-request.ts'
 import { BatchPoster } from './batch-poster.ts'
 import { HookClient } from './hook-client.ts'
 import type { ResponseHeaders } from './response.ts'
 import { StateTransfers } from './state-transfer.ts'
 import type { WebhookSigner } from './webhook-signature.ts'
+
+/**
+ * `after` in the empty batch. The first entry of a log is never a command, so correct hooks answer 409. Hooks that save
+ * it without comparing lose their position, as they would with any such number. But a huge one would make them drop
+ * every later command as a repeat.
+ */
+const noCommand = 1
+const savedNoCommand = `The application is at ${noCommand}, which is never a command, so it has saved the "after" of an empty batch: set its position to the index of its last applied command`
 
 export interface WebhookOptions {
   /** APP_URL: http or https, with or without a path. */
@@ -76,14 +90,24 @@ export class Webhook implements ApplicationHooks {
     this.#poster = new BatchPoster({ client: this.#client, path, clock, timeoutMs, maxResponseBytes })
   }
 
-  async position(): Promise<number | null> {
+  async position(): Promise<number> {
     const path = `${this.#basePath}/position`
     const request = { method: 'GET', path, name: 'position', isMomentary: true, body: null } as const
     const answer = await this.#client.request({ ...request, mayRepeat: true })
-    const position = judgePositionAnswer(answer)
-    this.description = position === null ? undescribed : descriptionIn(answer)
+    const told = judgePositionAnswer(answer)
+    const position = told ?? (await this.#sendEmptyBatch())
+    // Delivery from there would apply every command a second time.
+    if (position === noCommand) throw new Error(savedNoCommand)
+    this.description = told === null ? undescribed : descriptionIn(answer)
     this.#disconnectsBefore = this.#client.disconnects
     return position
+  }
+
+  /** Resolves with the position that /apply names in its 409. */
+  async #sendEmptyBatch(): Promise<number> {
+    const request = { method: 'POST', path: `${this.#basePath}/apply`, name: 'probe', isMomentary: true } as const
+    const body = this.#encoder.encodeProbe(noCommand)
+    return judgeEmptyBatchAnswer(await this.#client.request({ ...request, body, mayRepeat: true }))
   }
 
   get isReconnected(): boolean {

@@ -7,19 +7,17 @@ import { failed, pollMs } from '../shared/obstacle.ts'
 import type { DeliveryParts } from './parts.ts'
 import type { Stage } from './state.ts'
 
-/** A hook that has been missing for this long was removed on purpose. */
-const maxMissingMs = 60_000
-/** A hook that has never answered is still asked, because the first 404 may have come from a web server alone. */
-const absentPollMs = 10_000
-
 /**
- * What the last request for the position has shown. `missing`: the hook has answered before, and now gives 404, as
- * during a deployment. `absent`: the application works without the hook.
+ * The position may pass what this node has sent this many times. A copied database does that once, and so does a batch
+ * of the node's last run. A database that other instances write does it again and again.
  */
-type Hook = { readonly type: 'works' | 'absent' } | { readonly type: 'missing'; readonly sinceMs: number }
+const maxJumps = 2
+
+const sharedDatabase =
+  'The application has repeatedly had commands that this node has not sent, so instances share a database, and hooks can apply a command twice. ' +
+  'Change to a listener (APP_WEBHOOK_URL), or give each instance its own database and restart this node'
 
 export class Locator {
-  #hook: Hook
   #hasFailed = false
   #answeredMs = 0
   readonly #parts: DeliveryParts
@@ -30,10 +28,13 @@ export class Locator {
    * commands before it.
    */
   #foreignPosition: number | null = null
+  /** The application may have got the commands through this index in a batch of this process. */
+  #sentThrough = 0
+  /** How often the position has passed `#sentThrough` while commands flowed. */
+  #jumps = 0
 
   constructor(parts: DeliveryParts) {
     this.#parts = parts
-    this.#hook = { type: parts.at.hasReported ? 'works' : 'absent' }
   }
 
   /** Monotonic time at which the application last reported its position or acknowledged a batch. */
@@ -41,26 +42,18 @@ export class Locator {
     return this.#answeredMs
   }
 
-  get askEveryMs(): number {
-    return this.#parts.at.hasReported ? pollMs : absentPollMs
-  }
-
-  /** The instance may have lost its state. It is still offered commands, but no barrier passes. */
-  get isHookMissing(): boolean {
-    return this.#hook.type === 'missing'
-  }
-
   /** Whether the last request for the position has failed. */
   get isDown(): boolean {
-    return this.#hasFailed || this.isHookMissing
+    return this.#hasFailed
   }
 
   acknowledged(nowMs: number): void {
     this.#answeredMs = nowMs
-    if (!this.isHookMissing) return
-    this.#hook = { type: 'absent' }
-    // If the deployment has ended, the hook is back.
-    this.#parts.release.doubt()
+  }
+
+  /** Records a batch that the application may have applied, also if its answer was lost. */
+  sent(lastIndex: number): void {
+    this.#sentThrough = Math.max(this.#sentThrough, lastIndex)
   }
 
   get isChecking(): boolean {
@@ -69,8 +62,8 @@ export class Locator {
 
   /** Resolves with the position. Null when there is no usable answer, or when this node stops. */
   async ask(): Promise<number | null> {
-    const { hooks, requests, state, release, at, source, batches, positionHook, clock } = this.#parts
-    let told: number | null
+    const { hooks, requests, state, release, source, batches, positionHook, clock } = this.#parts
+    let told: number
     try {
       told = await requests.answerTo(null, hooks.position())
     } catch (error) {
@@ -82,18 +75,16 @@ export class Locator {
     }
     if (state.phase !== 'running') return null
     this.#hasFailed = false
-    this.#hook = told === null ? afterNotFound(this.#hook, clock.monotonicMs()) : { type: 'works' }
-    const hasHook = this.#hook.type !== 'absent'
-    // Without the file, the next run only takes a 404 for an absent hook.
-    if (hasHook !== positionHook.load()) positionHook.save(hasHook).catch(() => {})
+    // The file only improves messages, so a failed save does not stop delivery.
+    if (!positionHook.load()) positionHook.save(true).catch(() => {})
     release.described(clock.monotonicMs())
-    if (told !== null) source.rules.located(told)
-    return at.locate(told)
+    source.rules.located(told)
+    return told
   }
 
   /**
    * Continues after the `position` that the application reported. `before` is the stage when it was asked. False when
-   * the position is not known to be committed.
+   * the position is not known to be committed, or when the database is shared.
    */
   continueAfter(position: number, before: Stage): boolean {
     const { state, at, batches, source, clock } = this.#parts
@@ -102,13 +93,20 @@ export class Locator {
       state.pause(failed('foreign', foreign(position), pollMs))
       return false
     }
+    // After a start or an outage, an operator may have given the application a copy of another instance's state.
+    const wasFlowing = before.type === 'current' || before.type === 'refilling'
+    if (wasFlowing && position > Math.max(at.appliedIndex, this.#sentThrough)) this.#jumps++
+    if (this.#jumps > maxJumps) {
+      state.pause(failed('shared', sharedDatabase, pollMs))
+      return false
+    }
     if (position > state.commitIndex || position === this.#checked) {
       if (this.#checked === null) void this.#check(position)
       state.pause(failed('ahead', unconfirmed(position), pollMs), position)
       return false
     }
     // This application may reach the foreign position later, with the commands of this cluster.
-    if (!at.usesCursor) this.#foreignPosition = null
+    this.#foreignPosition = null
     const isRewound = position < at.position
     if (at.adopt(position, batches.unacknowledged(position, source.isSkipped))) {
       if (isRewound) batches.clear()
@@ -134,11 +132,6 @@ export class Locator {
       if (position === this.#foreignPosition || position <= state.commitIndex) state.resume()
     }
   }
-}
-
-function afterNotFound(hook: Hook, nowMs: number): Hook {
-  if (hook.type === 'works') return { type: 'missing', sinceMs: nowMs }
-  return hook.type === 'missing' && nowMs - hook.sinceMs < maxMissingMs ? hook : { type: 'absent' }
 }
 
 function unconfirmed(position: number): string {

@@ -18,18 +18,13 @@ export interface LoopOptions {
   readonly marker: SnapshotMarker
   readonly confirmations: Confirmations
   readonly replacedStates: ReplacedStates
-  /** The node's own saved record of the position, for an application that does not report one. */
-  readonly cursor: CursorSaver
   /**
    * The highest position that the application has ever had. A proposer may have got the result of any command up to
    * there, so only a forced skip drops such a command.
    */
   readonly highest: CursorSaver
   readonly suspicion: SuspicionStore
-  /**
-   * Remembers across restarts whether the application has GET /position. Otherwise a node that starts during a
-   * deployment would mistake a temporary 404 for a missing hook.
-   */
+  /** Remembers across restarts whether the application has ever reported a position, which shows that it has hooks. */
   readonly positionHook: { load(): boolean; save(hasHook: boolean): Promise<void> }
   /** Stores the position from which the application is known to follow this cluster's history. 0: not known. */
   readonly trust: { load(): number; save(trustedFrom: number): Promise<void> }

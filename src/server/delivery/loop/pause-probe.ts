@@ -31,10 +31,7 @@ export async function probeDuringPause(parts: DeliveryParts, wasDown: boolean): 
 
 async function probe({ hooks, at }: DeliveryParts): Promise<'up' | 'down' | 'rewound'> {
   try {
-    const position = await hooks.position()
-    if (position === null) return at.hasReported ? 'down' : 'up'
-    at.noteReport()
-    return position < at.position ? 'rewound' : 'up'
+    return (await hooks.position()) < at.position ? 'rewound' : 'up'
   } catch {
     return 'down'
   }

@@ -4,43 +4,17 @@
 import type { DeliveryEvents } from '../../node/ports.ts'
 import type { Entry } from '../../raft/entry.ts'
 import type { CursorSaver } from '../shared/cursor.ts'
-import type { LoopOptions } from './options.ts'
 
 /** Tracks how far this node's application has applied the log. */
 export class ApplicationPosition {
-  readonly #cursor: CursorSaver
   readonly #highest: CursorSaver
   readonly #events: DeliveryEvents
   #appliedIndex = 0
   #position = 0
-  #isLocated = false
-  #usesCursor = false
-  #hasReported: boolean
 
-  constructor(
-    { cursor, highest }: Pick<LoopOptions, 'cursor' | 'highest'>,
-    events: DeliveryEvents,
-    hasReported: boolean,
-  ) {
-    this.#hasReported = hasReported
-    this.#cursor = cursor
+  constructor(highest: CursorSaver, events: DeliveryEvents) {
     this.#highest = highest
     this.#events = events
-  }
-
-  /** Whether the saved cursor is used, because the application has no GET /position hook. */
-  get usesCursor(): boolean {
-    return this.#usesCursor
-  }
-
-  /** Whether GET /position has answered before, also in an earlier run of this node. */
-  get hasReported(): boolean {
-    return this.#hasReported
-  }
-
-  /** Records that the application has answered GET /position. From now on, each read barrier asks for the position. */
-  noteReport(): void {
-    this.#hasReported = true
   }
 
   /** Index of the last log entry up to which nothing is left to deliver to the application. */
@@ -57,23 +31,11 @@ export class ApplicationPosition {
   }
 
   /**
-   * Returns the position to continue from, which is `position` if the application has reported one. Otherwise it is the
-   * node's saved position after a start, and later the last acknowledged command.
-   */
-  locate(position: number | null): number {
-    this.#usesCursor = position === null
-    this.#hasReported ||= position !== null
-    if (position !== null) return position
-    return this.#isLocated ? this.#position : this.#cursor.position
-  }
-
-  /**
    * Moves to a committed position that the application reported, and returns whether anything changed. A lower position
    * means that the application lost commands. A higher one means that acknowledgements were lost: `unacknowledged`
    * lists those commands, whose results are unknown.
    */
   adopt(position: number, unacknowledged: readonly Entry[]): boolean {
-    this.#isLocated = true
     if (position < this.#position) {
       this.#move(position, position)
       this.#events.rewound(position)
@@ -121,11 +83,9 @@ export class ApplicationPosition {
     this.#events.restored(appliedIndex)
   }
 
-  /** Sets both indexes. Also updates the node's saved cursor if the application reports no position. */
   #move(appliedIndex: number, position: number): void {
     this.#appliedIndex = appliedIndex
     this.#position = position
-    if (this.#usesCursor) this.#cursor.note(position)
     if (position > this.#highest.position) this.#highest.note(position)
   }
 }

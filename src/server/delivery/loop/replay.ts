@@ -109,10 +109,6 @@ export class Replay {
 
   /** Returns the failure for a batch that was not applied, and records which commands may have caused it. */
   #failure(outcome: Exclude<ApplyOutcome, { type: 'applied' }>, commands: readonly Entry[]): FailedAttempt {
-    const { at } = this.#parts
-    // A crash may leave the node's saved position too low. Without GET /position, only the application's 409 reveals
-    // the true position.
-    if (outcome.type === 'elsewhere' && at.usesCursor) at.replayed(outcome.position)
     if (outcome.type === 'elsewhere')
       return failed('unavailable', `The application has moved to ${outcome.position} while it was being restored`)
     if (outcome.type === 'rejected') return this.#rejected(outcome.index, outcome.reason)

@@ -108,9 +108,8 @@ export class Restorer {
       const reason =
         snapshotIndex === null || isUploaded ? outcome.reason : explained(outcome, clock.monotonicMs() - askedMs)
       if (snapshotIndex !== null) this.#failure = reason
-      // Count the failure, so that the repair gives up after a few attempts. Without GET /position it must keep trying,
-      // because the application's position is now unknown and delivery could not continue.
-      if (isRepair && !at.usesCursor) this.#repair.restoreFailed(reason)
+      // Count the failure, so that the repair gives up after a few attempts.
+      if (isRepair) this.#repair.restoreFailed(reason)
       state.pause({ ...outcome, reason })
       // Skip the pause if a repair has become due during this failed restore, so that the repair starts at once.
       if (!isRepair && this.isRepairDue) state.resume()

@@ -5,7 +5,7 @@ import { attemptOf } from '../batches/requests.ts'
 import type { ApplyOutcome } from '../hooks.ts'
 import { refusedInPlace } from '../http/answers.ts'
 import { differs } from '../release/machine.ts'
-import { failed } from '../shared/obstacle.ts'
+import { failed, pollMs } from '../shared/obstacle.ts'
 import type { Locator } from './locator.ts'
 import type { DeliveryParts } from './parts.ts'
 import type { Restorer } from './restorer.ts'
@@ -15,11 +15,6 @@ export class Sender {
   readonly #parts: DeliveryParts
   readonly #locator: Locator
   readonly #restorer: Restorer
-  /**
-   * An application without a position may get the commands through this index a second time, and rightly answer them
-   * differently. Null until the first batch.
-   */
-  #mayRepeatThrough: number | null = null
   /** Number of batches in a row that the application answered with another position. */
   #moves = 0
 
@@ -34,12 +29,11 @@ export class Sender {
     const before = state.stage
     const askedMs = clock.monotonicMs()
     const versionAt = release.machine === null ? undefined : source.rules.versionAt
-    this.#mayRepeatThrough ??= state.commitIndex
     release.watchConnection()
     const answer = await requests.answerTo(batch, hooks.apply(at.position, batch.commands, versionAt))
     const outcome =
       answer.type === 'elsewhere' && answer.position === at.position ? refusedInPlace(at.position) : answer
-    if (outcome.type !== 'applied') this.#mayRepeatThrough = Math.max(this.#mayRepeatThrough, batch.lastIndex)
+    if (answer.type !== 'elsewhere') this.#locator.sent(batch.lastIndex)
     const durationMs = clock.monotonicMs() - askedMs
     const error = 'reason' in outcome ? outcome.reason : null
     events.answered(
@@ -51,10 +45,10 @@ export class Sender {
 
   /** `before` is the stage when the application got the batch. */
   #judge(outcome: ApplyOutcome, batch: Batch, before: Stage): void {
-    const { state, release, hooks, batches, clock } = this.#parts
+    const { state, release, hooks, batches, clock, source } = this.#parts
     switch (outcome.type) {
       case 'applied': {
-        const stoppedAt = this.#compare(batch, outcome.results)
+        const stoppedAt = source.rules.compare(batch.commands, outcome.results, release.machine?.deterministic === true)
         if (stoppedAt === null) this.#acknowledge(batch, outcome.results)
         else state.pause(differs(stoppedAt))
         break
@@ -76,13 +70,6 @@ export class Sender {
     }
   }
 
-  /** See InstanceRules.compare. */
-  #compare({ commands }: Batch, results: readonly string[]): number | null {
-    const { at, source, release } = this.#parts
-    const mayBeRepeat = at.usesCursor && (commands[0]?.index ?? 0) <= (this.#mayRepeatThrough ?? 0)
-    return mayBeRepeat ? null : source.rules.compare(commands, results, release.machine?.deterministic === true)
-  }
-
   #acknowledge({ commands, lastIndex }: Batch, results: readonly string[]): void {
     const { source, results: kept, clock, at, release, state, batches } = this.#parts
     const { rules } = source
@@ -92,7 +79,7 @@ export class Sender {
     kept.sweep(source)
     kept.trim(source.store.oldestKeyIndex)
     this.#locator.acknowledged(nowMs)
-    release.doubtIfOlder(this.#locator.askEveryMs, nowMs)
+    release.doubtIfOlder(pollMs, nowMs)
     this.#moves = 0
     this.#restorer.forgetFailure()
     state.obstacle.overcome()

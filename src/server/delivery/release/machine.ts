@@ -57,7 +57,7 @@ export function outdated(machine: Capabilities | null, version: number): FailedA
 
 /** Returns the failure for a deterministic application that answered this command differently on a replay. */
 export function differs(index: number): FailedAttempt {
-  const reason = `On a replay, the application answered command ${index} differently than before. Run "raft-sidecar why"`
+  const reason = `On a replay, the application answered command ${index} differently than before. Run "raft-sidecar why". If only the wording of results has changed, run "raft-sidecar repair --accept"`
   return failed('differs', reason, pollMs)
 }
 

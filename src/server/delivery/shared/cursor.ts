@@ -1,4 +1,4 @@
-// Saves a position of the application in the background, such as that of an application that does not report its own.
+// Saves a position in the background: that of a listener, or the highest one that hooks have had.
 // Invariant: the saved position is never ahead of what the application acknowledged. So commands may be delivered again
 // after a crash, but none is left out.
 
@@ -88,7 +88,7 @@ export class CursorSaver {
       this.#saved = position
       return true
     } catch (error) {
-      const sentence = `Cannot save the position of the application: ${messageOf(error)}. After a restart, an application that does not report its position may get commands again`
+      const sentence = `Cannot save the position of the application: ${messageOf(error)}. After a restart, a listener that saves no position may get commands again`
       this.#logger.warn({ event: 'cursor-unsaved' }, sentence)
       return false
     }

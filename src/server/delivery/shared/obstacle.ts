@@ -6,7 +6,7 @@ import type { Logger } from './logger.ts'
 /**
  * `ahead`: the application is past the known commit index. This is normal for a moment after a start. `foreign`: it was
  * past everything that a majority had committed. `outdated`: it does not know the application version. `differs`: a
- * replay has given other results than before.
+ * replay has given other results than before. `shared`: other instances write its database.
  */
 export type ObstacleKind =
   | 'unavailable'
@@ -21,6 +21,7 @@ export type ObstacleKind =
   | 'restoring'
   | 'outdated'
   | 'differs'
+  | 'shared'
 
 /** First limit of the backoff, and the shortest `Retry-After`. Otherwise an application could cause a tight loop. */
 export const firstBackoffMs = 100

@@ -22,7 +22,7 @@ export interface RestorationOptions extends Pick<LoopOptions, 'trust'> {
   readonly hooks: ApplicationHooks
   readonly source: DeliverySource
   /** Position of the application (see loop/position.ts). */
-  readonly at: Pick<ApplicationPosition, 'appliedIndex' | 'position' | 'noteReport' | 'usesCursor'>
+  readonly at: Pick<ApplicationPosition, 'appliedIndex' | 'position'>
   /** How the application describes itself, or null. */
   readonly machine: Capabilities | null
   /** Whether this is a repair, in which the snapshot replaces the state even if the application is at its position. */
@@ -163,12 +163,12 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
 
 /**
  * Whether the application's position may refer to commands that this cluster does not have. That can happen after a
- * recovery, to an application on another machine. A position that this node saved itself is always trusted.
+ * recovery, to an application on another machine.
  */
 function mayBeOfOtherHistory(options: RestorationOptions, part: ApplicationPart | null, index: number): boolean {
   const { at, source } = options
   const { position } = at
-  if (at.usesCursor || position === 0 || position > source.beginning.index) return false
+  if (position === 0 || position > source.beginning.index) return false
   const trustedFrom = options.trust.load()
   if (trustedFrom > 0 && position >= trustedFrom) return false
   const sure = (part?.kept ?? source.kept)?.sure
@@ -191,9 +191,6 @@ async function canCatchUp(
 ): Promise<boolean> {
   const { position } = at
   if (kept === undefined || (later === undefined && origin !== 'none')) return false
-  // Position 0 does not prove that the application is empty if it comes from the node's own record, not the
-  // application.
-  if (position === 0 && at.usesCursor && origin === 'instance') return false
   if (origin === 'none' && (position === kept.after || position === kept.from)) return true
   if (origin !== 'none' && position <= state.position) return position === state.position
   if (position > kept.through) return false
@@ -206,16 +203,15 @@ async function canCatchUp(
  * Checks the position after a restore. Otherwise a server that answers 200 to every request would get commands without
  * having the state.
  */
-async function verify({ hooks, at }: RestorationOptions, appliedIndex: number, position: number): Promise<Restoration> {
-  let told: number | null
+async function verify({ hooks }: RestorationOptions, appliedIndex: number, position: number): Promise<Restoration> {
+  let told: number
   try {
     told = await hooks.position()
   } catch (error) {
     const reason = `Cannot verify that the application restored the snapshot at ${appliedIndex}: ${messageOf(error)}`
     return { type: 'failed', kind: 'unavailable', reason, retryAfterMs: null }
   }
-  if (told !== null) at.noteReport()
-  if (told === null || told === position) return { type: 'restored', appliedIndex, position }
+  if (told === position) return { type: 'restored', appliedIndex, position }
   const reason = `The application was restored to ${position}, but answers that it is at ${told}`
   return { type: 'failed', kind: 'malformed', reason, retryAfterMs: null }
 }

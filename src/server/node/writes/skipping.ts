@@ -214,7 +214,7 @@ const loosely = 'If the listeners need not stay equal, skip the command without 
 const remedies = {
   application: {
     applied: `That also counts if the application has lost its state since. Fix the applications that reject the command. ${force}`,
-    unknown: `Bring these members back. Their applications need the hook GET /position. ${force}`,
+    unknown: `Bring these members and their applications back. ${force}`,
   },
   listener: {
     applied: `Fix the listeners that fail, or their databases. ${loosely}`,

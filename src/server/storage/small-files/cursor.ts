@@ -1,13 +1,15 @@
-// The cursor records how far the log was delivered to an application that cannot report its own position. It may be
-// lower than the true position, but never higher, because delivery is at least once. The file also keeps a few other
-// facts about the application at APP_URL, such as whether it was told that this node leads.
+// Facts about the application at APP_URL that must survive a restart of the node, such as the highest position that it
+// has had, and whether it was told that this node leads.
 
 import type { Disk, ReadOnlyDisk } from '../disk/disk.ts'
 import { NumbersFile, readNumbers } from './numbers-file.ts'
 
 export const cursorName = 'delivery'
 
-/** Names of the numbers in the cursor file. `detached` is 1 once the node has started without APP_URL. */
+/**
+ * Names of the numbers in the cursor file. `detached` is 1 once the node has started without APP_URL. Only releases
+ * before 0.13 wrote `position`, for hooks that reported none.
+ */
 const names = [
   'position',
   'acquiredTerm',
@@ -36,16 +38,6 @@ export class Cursor {
     return new Cursor(file)
   }
 
-  /** Index of the last command that was delivered, or 0. */
-  load(): number {
-    return this.#file.load().position
-  }
-
-  /** Resolves when the position is durable. Rejects with FatalError. */
-  save(position: number): Promise<void> {
-    return this.#file.save({ position })
-  }
-
   /**
    * Loads and saves the term in which the application was told that this node leads. 0 if the application was never
    * told so, or has since been told that leadership was lost.
@@ -55,7 +47,7 @@ export class Cursor {
     save: (acquiredTerm: number): Promise<void> => this.#file.save({ acquiredTerm }),
   }
 
-  /** Loads and saves whether the application implements the hook GET /position. */
+  /** Loads and saves whether the application has ever reported a position. */
   readonly positionHook = {
     load: (): boolean => this.#file.load().positionHook === 1,
     save: (hasHook: boolean): Promise<void> => this.#file.save({ positionHook: Number(hasHook) }),
@@ -69,7 +61,7 @@ export class Cursor {
 
   /** The highest command that the application has ever had, even if the application has lost that command since. */
   readonly highest = {
-    load: (): number => this.#file.load().highestPosition,
+    load: (): number => Math.max(this.#file.load().highestPosition, this.#file.load().position),
     save: (highestPosition: number): Promise<void> => this.#file.save({ highestPosition }),
   }
 
@@ -87,10 +79,10 @@ export class Cursor {
   }
 }
 
-/** Reads the saved delivery position without writing to the file. Throws the same errors as `Cursor.open`. */
+/** Reads `trustedFrom` without writing to the file. Throws the same errors as `Cursor.open`. */
 export async function readCursor(disk: ReadOnlyDisk, directory: string) {
-  const { position = 0, trustedFrom = 0 } = (await readNumbers(disk, directory, format)) ?? {}
-  return { position, trustedFrom }
+  const { trustedFrom = 0 } = (await readNumbers(disk, directory, format)) ?? {}
+  return { trustedFrom }
 }
 
 /** Whether APP_URL was set at the last run. */
@@ -98,7 +90,7 @@ export async function hadApplication(disk: ReadOnlyDisk, directory: string): Pro
   return (await readNumbers(disk, directory, format))?.detached === 0
 }
 
-/** Records that the node runs without APP_URL. Keeps the delivery position, in case APP_URL is missing by mistake. */
+/** Records that the node runs without APP_URL. Keeps the other numbers, in case APP_URL is missing by mistake. */
 export async function detachApplication(disk: Disk, directory: string): Promise<void> {
   if (!(await hadApplication(disk, directory))) return
   const file = await NumbersFile.open(disk, directory, format)

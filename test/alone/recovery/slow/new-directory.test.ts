@@ -65,7 +65,7 @@ async function restoreOn(disk: Disk, { path = directory, source = file, ...detai
     state,
     after,
     entries: tail,
-    delivered: { position: 41, trustedFrom: 1, place: null },
+    delivered: { trustedFrom: 1, place: null },
     segmentBytes: 4096,
     mayGoOn: () => {},
   }
@@ -142,7 +142,7 @@ for (const [name, where] of [
     })
     assert.deepEqual(await readSnapshot(storage), { id: '7/1000', application: application.toString() })
     assert.equal(await readStore(storage), store.toString())
-    assert.deepEqual(await readCursor(disk, path), { position: 41, trustedFrom: 1 })
+    assert.deepEqual(await readCursor(disk, path), { trustedFrom: 1 })
     await save(entries(1015, 1016, 101), { currentTerm: 101, votedFor: 'n5' })
     assert.deepEqual(ids(await readAll(storage, 1016)), ids([...tail, ...entries(1015, 1016, 101)]))
     await storage.close()

@@ -188,13 +188,13 @@ test('the cursor begins at 0 and saves values in order', async () => {
   const disk = machine.mount()
   await disk.makeDirectory(directory)
   const cursor = await Cursor.open(disk, directory)
-  assert.equal(cursor.load(), 0)
-  await Promise.all([cursor.save(5), cursor.save(2 ** 40), cursor.save(9)])
-  assert.equal(cursor.load(), 9)
+  assert.equal(cursor.highest.load(), 0)
+  await Promise.all([cursor.highest.save(5), cursor.highest.save(2 ** 40), cursor.highest.save(9)])
+  assert.equal(cursor.highest.load(), 9)
   await cursor.leadership.save(7)
   machine.failPower(losesEverything)
   const again = await Cursor.open(machine.mount(), directory)
-  assert.deepEqual([again.load(), again.leadership.load()], [9, 7])
+  assert.deepEqual([again.highest.load(), again.leadership.load()], [9, 7])
 })
 
 test('the cursor of 0.4 holds only a position', async () => {
@@ -204,7 +204,7 @@ test('the cursor of 0.4 holds only a position', async () => {
   const position = Buffer.from([5, 0, 0, 0, 0, 0])
   await (await SlotFile.create(disk, directory, 'delivery', format, position)).close()
   const cursor = await Cursor.open(disk, directory)
-  assert.deepEqual([cursor.load(), cursor.leadership.load()], [5, 0])
+  assert.deepEqual([cursor.highest.load(), cursor.leadership.load()], [5, 0])
 })
 
 test('every save of the cursor fails after a failed one', async () => {
@@ -215,12 +215,12 @@ test('every save of the cursor fails after a failed one', async () => {
   machine.before = ({ kind }) => {
     if (kind === 'write') throw systemError('EIO', 'broken', directory)
   }
-  await assert.rejects(cursor.save(5), isIoError)
+  await assert.rejects(cursor.highest.save(5), isIoError)
   machine.before = () => {}
-  await assert.rejects(cursor.save(6), isIoError)
+  await assert.rejects(cursor.highest.save(6), isIoError)
   await cursor.close()
   machine.failPower(losesNothing)
-  assert.equal((await Cursor.open(machine.mount(), directory)).load(), 0)
+  assert.equal((await Cursor.open(machine.mount(), directory)).highest.load(), 0)
 })
 
 test('readSlotValue returns the same value as opening the file, slotStates describes each slot, and both change nothing', async () => {

@@ -110,8 +110,16 @@ test('wait=delivered is refused without an application, and is the usual wait wi
   assert.deepEqual((await none.call('GET /v1/commands?after=0')).commands, [])
   assert.match((await none.call('POST /v1/commands?wait=deliver', '1')).detail, /applied.*committed.*delivered/)
 
-  const { route, call } = await start(t, 1, (url) => ({ APP_WEBHOOK_URL: '', APP_URL: url }))
-  route.answer = ({ url }, response) => response.writeHead(url === '/apply' ? 200 : 404).end('{"results":[7]}')
+  let position = 0
+  const hooks = await startServer(({ url }, body, response) => {
+    if (url !== '/apply') return response.writeHead(404).end()
+    const { after, commands } = JSON.parse(String(body))
+    if (after !== position) return response.writeHead(409).end(JSON.stringify({ position }))
+    position = commands.at(-1).index
+    return response.end('{"results":[7]}')
+  })
+  t.after(() => hooks.stop())
+  const { call } = await start(t, 1, () => ({ APP_WEBHOOK_URL: '', APP_URL: hooks.url }))
   const { index, result } = await call(`POST /v1/commands?${delivered}`, '1')
   assert.deepEqual([result, (await call(`GET /v1/barrier?${delivered}`)).position], [7, index])
   const { receiver, deliveries } = await call('GET /v1/deliveries')

@@ -152,9 +152,15 @@ async function addCalls({ target }: Burst, reader: RawReader, call: Call): Promi
 
 async function startNode(t: TestContext) {
   // The application answers a number with a text of that length.
+  let position = 0
   const application = createServer(async (request, response) => {
     if (request.url !== '/apply') return void response.writeHead(404).end()
-    const { commands } = (await json(request)) as { commands: { command: unknown }[] }
+    const { after, commands } = (await json(request)) as {
+      after: number
+      commands: { index: number; command: unknown }[]
+    }
+    if (after !== position) return void response.writeHead(409).end(JSON.stringify({ position }))
+    position = commands.at(-1)?.index ?? position
     response.end(JSON.stringify({ results: commands.map(({ command }) => text(Number(command) || 1)) }))
   })
   await once(application.listen(0, '127.0.0.1'), 'listening')

@@ -251,7 +251,7 @@ test('the remains of a received snapshot go', () =>
 test('an application without snapshots keeps its log', () => {
   const app = {
     memory: 'none',
-    hidesPosition: false,
+    lacksPositionHook: false,
     offersSnapshots: false,
     rejectedShare: 0,
     rejecting: 'all',

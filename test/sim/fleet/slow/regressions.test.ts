@@ -38,7 +38,7 @@ test('a learner that has missed the upgrade receives a snapshot that takes long'
 test('a member without a vote gets a result that only another such member knows', () => {
   const app = {
     memory: 'durable',
-    hidesPosition: false,
+    lacksPositionHook: false,
     offersSnapshots: true,
     rejectedShare: 0,
     rejecting: 'all',

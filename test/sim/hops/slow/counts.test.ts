@@ -16,7 +16,7 @@ type Counts = Readonly<Record<string, readonly string[]>>
 const answer: Counts = { L: ['2h+1s', '2h+1s'], A: ['2h+1s', '4h+1s'] }
 const oneWay: Counts = { LA: ['1h+1s', '3h+1s'], AL: ['3h+1s', '3h+1s'], AB: ['2h+1s', '4h+1s'] }
 const hooks = {
-  app: { memory: 'durable', hidesPosition: false, offersSnapshots: true, rejectedShare: 0, rejecting: 'all' },
+  app: { memory: 'durable', lacksPositionHook: false, offersSnapshots: true, rejectedShare: 0, rejecting: 'all' },
 } as const
 
 test('a write keeps its hops', () => assertCounts(write, answer))

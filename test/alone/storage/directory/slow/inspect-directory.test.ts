@@ -49,7 +49,7 @@ async function wellKept(): Promise<Files> {
   const knownPeers = await KnownPeersFile.open(machine.mount(), directory)
   const run = { number: 2, id: '01', former: [] }
   await knownPeers.save(new Map([['n2', { incarnation: '00', run, currentTerm: 3, lastIndex: 64 }]]))
-  await (await Cursor.open(machine.mount(), directory)).save(40)
+  await (await Cursor.open(machine.mount(), directory)).highest.save(40)
   const results = await openResults(machine.mount(), storage)
   await results.save([
     { index: 62, resultJson: '{"ok":true}' },

@@ -14,7 +14,7 @@ import { nextOldName } from '../../../../../src/server/recovery/old-directories.
 import { putBack } from '../../../../../src/server/recovery/replace-files.ts'
 import { lockDirectory } from '../../../../../src/server/storage/directory/directory-lock.ts'
 import { nodeDisk } from '../../../../../src/server/storage/disk/node-disk.ts'
-import { Cursor, readCursor } from '../../../../../src/server/storage/small-files/cursor.ts'
+import { Cursor } from '../../../../../src/server/storage/small-files/cursor.ts'
 import { encodePart } from '../../../../../src/server/storage/snapshots/application-part.ts'
 import type { DurableStorage } from '../../../../../src/server/storage/storage.ts'
 import { encodeSet } from '../../../../../src/server/store/command.ts'
@@ -56,7 +56,7 @@ async function machine(t: TestContext, prepare: (storage: DurableStorage) => Pro
   await prepare(storage)
   await storage.close()
   const cursor = await Cursor.open(nodeDisk, from)
-  await cursor.save(4)
+  await cursor.highest.save(4)
   await cursor.close()
   const clientConfig = () => assert.fail('this command must not need a sidecar')
   const recover = (...options: string[]) => runAt('', ['recover', from, to, ...options], { clientConfig })
@@ -84,7 +84,6 @@ async function opened(directory: string) {
     statePosition: kept?.statePosition,
     state: state?.application,
     store: content,
-    position: (await readCursor(nodeDisk, directory)).position,
   }
 }
 
@@ -107,7 +106,6 @@ test('a whole log is replayed from the empty state, and every entry keeps its in
     commands,
     sure: [[0, 0]],
     statePosition: null,
-    position: 4,
   })
   assert.match(store ?? '', /\["k",5,5\]\t1\n/)
   assert(after.index > Date.now() && after.term > 1e9)
@@ -120,7 +118,7 @@ test("the commands of the whole log follow the application's newest state", asyn
   )
   assert.equal((await recover('--accept-loss')).exitCode, 0)
   const found = await opened(to)
-  assert.deepEqual([found.commands, found.sure, found.statePosition, found.position], [commands, [[0, 3]], 2, 4])
+  assert.deepEqual([found.commands, found.sure, found.statePosition], [commands, [[0, 3]], 2])
   assert.match(found.state ?? '', /}\n\nstate/)
 })
 
@@ -172,15 +170,6 @@ test('a heap that is too small for the store is named, and nothing is changed', 
   assert.match(stderr, /heap of 48 MiB is too small.*NODE_OPTIONS=--max-old-space-size=96/)
   assert.equal(status, 78)
   await assert.rejects(readdir(to), /ENOENT/)
-})
-
-test('an application that has a command beyond the end of the log does not continue with the new one', async (t) => {
-  const { from, to, recover } = await machine(t)
-  const cursor = await Cursor.open(nodeDisk, from)
-  await cursor.save(6)
-  await cursor.close()
-  assert.equal((await recover('--accept-loss')).exitCode, 0)
-  assert.equal((await opened(to)).position, 6)
 })
 
 test('without --accept-loss, `recover` says what is lost and changes nothing', async (t) => {
