@@ -74,7 +74,7 @@ for (const [name, answer, retryInMs, alarm] of rows) {
     const bodies: string[] = []
     const answers = [answer]
     const server = await startServer((request, body, response) => {
-      if (request.url !== '/apply') return response.writeHead(404).end()
+      if (request.url === '/position') return reply(200, { position: bodies.length < 2 ? 0 : bodies.length })(response)
       bodies.push(body.toString())
       const next = answers.shift() ?? reply(204)
       return next(response)
@@ -105,24 +105,30 @@ for (const [name, answer, retryInMs, alarm] of rows) {
 test('after 422, delivery stops before the rejected command and continues when the application applies it', async () => {
   const batches: (readonly number[])[] = []
   let isFixed = false
+  let position = 0
   const server = await startServer((request, body, response) => {
-    if (request.url !== '/apply') return response.writeHead(404).end()
+    if (request.url === '/position') return reply(200, { position })(response)
     const indexes = JSON.parse(body.toString()).commands.map(({ index }: { index: number }) => index)
     batches.push(indexes)
-    const rejects = !isFixed && indexes.includes(2)
-    return reply(rejects ? 422 : 204, rejects ? { index: 2, reason: 'no such account' } : '')(response)
+    const rejects = !isFixed && indexes.includes(3)
+    if (!rejects) position = indexes.at(-1)
+    return reply(rejects ? 422 : 204, rejects ? { index: 3, reason: 'no such account' } : '')(response)
   })
   await withDelivery(server.url, async ({ delivery, log, clock }) => {
-    log.append(...commands(1, 3))
-    delivery.commit(3)
+    log.append(...commands(1, 4))
+    delivery.commit(4)
     await until(() => delivery.blocked !== null)
-    assert.equal(delivery.appliedIndex, 1)
-    assert.equal(delivery.rejected?.index, 2)
+    assert.equal(delivery.appliedIndex, 2)
+    assert.equal(delivery.rejected?.index, 3)
     isFixed = true
     await clock.advance(30_000)
-    await until(() => delivery.appliedIndex === 3)
+    await until(() => delivery.appliedIndex === 4)
     assert.equal(delivery.rejected, null)
-    assert.deepEqual(batches, [[1, 2, 3], [1], [2, 3]])
+    assert.deepEqual(batches, [
+      [1, 2, 3, 4],
+      [1, 2],
+      [3, 4],
+    ])
   })
   await server.stop()
 })

@@ -1,5 +1,7 @@
 // An application hangs, fails, lies about its position, or shows one of the habits of a handwritten one.
 
+import { setTimeout as pause } from 'node:timers/promises'
+import { pollMs } from '../../../../src/server/delivery/shared/obstacle.ts'
 import type { Random } from '../../../sim/world/random.ts'
 import { reportedWithinMs } from '../checkers/symptoms.ts'
 import { type Behaviour, usualTimeoutMs } from '../programs/settings.ts'
@@ -52,9 +54,25 @@ async function warnBeforeJson({ drawn, tell }: Scene): Promise<void> {
   for (const { worker } of drawn) worker.start()
 }
 
-function lie(random: Random): readonly [Behaviour, string] {
-  const by = random.pick([-1e15, -500, -7, 3, 40, 1e9])
-  return [{ type: 'lies', by }, by === -1e15 ? 'reports position 0' : `reports a position that is wrong by ${by}`]
+/** A position that is often too high looks like a shared database. Delivery then stops until the node restarts. */
+async function lie(scene: Scene): Promise<void> {
+  const machines = some(scene)
+  const by = scene.random.pick([-1e15, -500, -7, 3, 40, 1e9])
+  const what = by === -1e15 ? 'position 0' : `a position that is wrong by ${by}`
+  scene.tell(`the application of ${names(machines)} reports ${what}`)
+  for (const machine of machines) machine.behave({ type: 'lies', by })
+  await scene.last()
+  for (const machine of machines) machine.behave({ type: 'honest' })
+  if (by < 0) return
+  await pause(2 * pollMs)
+  for (const { client, sidecar } of machines) {
+    const status = await client.status({ timeoutMs: 1000 }).catch(() => null)
+    // Another fault may hide the stop behind its own message. A foreign position must heal without a restart.
+    const blocked = status?.application?.blocked
+    if (blocked === null || blocked?.includes('another cluster')) continue
+    await sidecar.stop('SIGTERM')
+    sidecar.start()
+  }
 }
 
 const hangs = [{ type: 'hangs' }, 'hangs'] as const
@@ -65,7 +83,7 @@ export const applicationFaults: readonly Fault[] = [
   misbehaving('application-hangs', () => hangs),
   misbehaving('application-fails', () => fails),
   misbehaving('application-loses-answers', () => [{ type: 'fails-after-applying' }, 'applies, and does not answer']),
-  misbehaving('application-lies', lie, { receivers: withState }),
+  { ...common, name: 'application-lies', receivers: withState, run: lie },
   misbehaving('long-outage', (random) => random.pick([hangs, fails, notFound]), { isLasting: true }),
   misbehaving('full-pool', () => [{ type: 'crowded' }, 'has more visitors than workers'], handwritten),
   misbehaving('late-batches', () => [{ type: 'late' }, 'runs batches after their timeout'], handwritten),
