@@ -24,9 +24,9 @@ const timeoutMs = 60_000
 const patienceTurns = 5_000_000
 
 export async function run({ inputs, seed, progress }: FuzzOptions): Promise<void> {
-  for (let done = 0; done < inputs; done += answersPerNode) {
+  for (let done = 0; done < inputs; ) {
     const before = done
-    await runNode({
+    done += await runNode({
       inputs: Math.min(answersPerNode, inputs - before),
       seed: seed + before,
       progress: (count) => progress(before + count),
@@ -34,7 +34,8 @@ export async function run({ inputs, seed, progress }: FuzzOptions): Promise<void
   }
 }
 
-async function runNode({ inputs, seed, progress }: FuzzOptions): Promise<void> {
+/** Resolves with the number of hostile answers that the node has got. */
+async function runNode({ inputs, seed, progress }: FuzzOptions): Promise<number> {
   const clock = new JumpingClock()
   const application = await HostileApplication.start(seed, () => clock.timeOutRequests())
   const { url } = application
@@ -87,7 +88,10 @@ async function runNode({ inputs, seed, progress }: FuzzOptions): Promise<void> {
     for (const { index } of await Promise.all(proposals)) committed.push(index)
     return committed.at(-1)
   }
-  for (let done = 0; done < inputs; done += answersPerRound) {
+  // Positions that are too high look like a shared database. Delivery then stops, and the next node takes over.
+  const isStopped = () => delivery.blocked?.includes('instances share a database') === true
+  let done = 0
+  while (done < inputs && !isStopped()) {
     const answers = Math.min(answersPerRound, inputs - done)
     application.beHostile(answers)
     leadershipChanged({ event: 'acquired', leader: { id: 'n1' }, term: done + 1 })
@@ -102,18 +106,20 @@ async function runNode({ inputs, seed, progress }: FuzzOptions): Promise<void> {
       return application.hostileAnswers === 0
     })
     await happens('The snapshot is taken or refused', () => isSnapshotOver)
-    // If the application denied having a position, the node learns the position only with the next command.
     const last = await propose(1)
     await happens(
       'The application gets every command',
-      () => application.position === last && node.appliedIndex('application') === last,
+      () => isStopped() || (application.position === last && node.appliedIndex('application') === last),
     )
-    application.check(committed, seed + done)
-    progress(done + answers)
+    const due = isStopped() ? committed.filter((index) => index <= application.position) : committed
+    application.check(due, seed + done)
+    done += answers
+    progress(done)
   }
   await node.stop(0)
   await close()
   application.close()
+  return done
 }
 
 /** Waits for a condition without pauses, because the application shares this event loop. */
