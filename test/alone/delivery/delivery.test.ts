@@ -345,10 +345,9 @@ test('an application whose position is before store entries has not lost its sta
 })
 
 test('an application that keeps answering 409 with other positions does not cause a tight loop of requests', async () => {
-  const { hooks, log, clock, alarms, delivery, start } = setUp()
-  log.append(...commands(1, 4))
+  const { hooks, log, clock, alarms, delivery } = await setUpAt(3)
+  log.append(command(4))
   hooks.script.push(...[1, 2, 1, 2, 1, 2].map((position) => ({ type: 'elsewhere', position }) as const))
-  start()
   delivery.commit(4)
   await clock.settle()
   assert.equal(hooks.takeCalls().filter((call) => call !== 'position').length, 2)
