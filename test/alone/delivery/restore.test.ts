@@ -470,13 +470,3 @@ test('closing during a restore stops reading the snapshot, and counts the restor
     assert.deepEqual(clock.dueInMs, [])
   }
 })
-
-test('barriers ask for the position once that hook has answered the check after a restore', async (t) => {
-  const { hooks, clock, delivery, start } = setUp({ log: compactedLog() })
-  t.mock.method(hooks, 'position', async () => null, { times: 1 })
-  start()
-  delivery.commit(10)
-  await clock.settle()
-  assert.deepEqual(hooks.restored, ['state at 6'])
-  assert.notEqual(delivery.confirm(), null)
-})

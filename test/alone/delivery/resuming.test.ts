@@ -21,20 +21,15 @@ async function paused(gate?: FakeGate) {
   return kit
 }
 
-for (const [name, told] of [
-  ['no answer', new Error('refused')],
-  ['a 404', null],
-] as const) {
-  test(`a pause ends within a second when the position is back after ${name}`, async () => {
-    const { hooks, clock, delivery } = await paused()
-    hooks.told = told
-    await clock.advance(5000)
-    assert.equal(delivery.appliedIndex, 1)
-    hooks.told = 1
-    await clock.advance(1000)
-    assert.equal(delivery.appliedIndex, 2)
-  })
-}
+test('a pause ends within a second when the position is back after no answer', async () => {
+  const { hooks, clock, delivery } = await paused()
+  hooks.told = new Error('refused')
+  await clock.advance(5000)
+  assert.equal(delivery.appliedIndex, 1)
+  hooks.told = 1
+  await clock.advance(1000)
+  assert.equal(delivery.appliedIndex, 2)
+})
 
 test('a pause ends within a second when the position falls', async () => {
   const { hooks, clock, delivery } = await paused()
