@@ -29,7 +29,7 @@ export const nodeReadsBugs: readonly PlantedBug[] = [
     ...bug(
       'read before the application has shown what it holds',
       'server/node/reads/reads.ts',
-      'if (confirmation === null) return\n',
+      'if (delivery === null) return\n',
       'if (confirmation !== undefined) return\n',
     ),
     directed:
