@@ -96,7 +96,7 @@ const properties = {
   STATUS_LISTEN: text('an address such as 0.0.0.0:4002'),
   APP_URL: text('a URL such as http://127.0.0.1:8080/raft, without a password or a query'),
   APP_WEBHOOK_URL: text('a URL such as http://127.0.0.1:8080/webhook, without a space, a password or a #'),
-  APP_WEBHOOK_PROBE: choice(['true', 'false'], 'false'),
+  APP_WEBHOOK_PROBE: choice(['auto', 'true', 'false'], 'auto'),
   APP_SECRET: string({
     maxLength: 4096,
     pattern: `^${secret}(?:[\\s,]+${secret})?$`,

@@ -22,6 +22,8 @@ export interface HookAnswer {
   /** The Content-Encoding of a body that could not be unpacked. */
   readonly unreadEncoding?: string
   readonly redirect?: Redirect
+  /** Whether the answer has the header `raft-probe: true`, with which a listener asks for probes. */
+  readonly takesProbes?: boolean
   /** Removes secrets from a quote of the body. */
   readonly censor?: ((text: string, status: number) => string) | undefined
 }

@@ -360,7 +360,7 @@ describe('the defaults', () => {
       appSecrets: [],
       appHeaders: {},
       appHealth: null,
-      appWebhookProbe: false,
+      appWebhookProbe: 'auto',
       advertiseAppUrl: null,
       electionTimeoutMinMs: 1000,
       electionTimeoutMaxMs: 2000,

@@ -27,7 +27,7 @@ async function listen(t: TestContext, handle: Handler, options: object = {}) {
   const logged: string[] = []
   const attempts: DeliveryAttempt[] = []
   const listener = connectListener({
-    ...{ url, healthPath: null, cluster: 'shop', node: 'n1', timeoutMs: 30_000, secrets: [], clock },
+    ...{ url, healthPath: null, cluster: 'shop', node: 'n1', timeoutMs: 30_000, secrets: [], clock, probes: 'auto' },
     ...{ random: () => 1, logger: recordLog(logged), onFatal: assert.fail, maxBatchCommands: 9, maxBatchBytes: 999 },
     place: { load: () => ({ ...disk.saved, renumberedAfter: 0, renumberedThrough: 0 }), save: async () => {} },
     ...options,
@@ -138,18 +138,55 @@ test('a lost answer stays a failure if the connection was new, or if the repeat 
   assert.deepEqual(script, [])
 })
 
-test('a web page acknowledges commands, but the log and the deliveries name it', async (t) => {
-  let page = 'OK'
-  const { logged, attempts, deliver } = await listen(t, (_request, _body, response) =>
-    response.writeHead(200, { 'content-type': 'text/html' }).end(page),
+const page = '<html lang="en"><head><title>Shopfront</title></head><body></body></html>'
+
+for (const [kind, send] of Object.entries<(response: ServerResponse) => void>({
+  'a web page': (response) => response.end(`<!DOCTYPE html>${page}`),
+  'a web page after comments': (response) =>
+    response.end(`\ufeff\r\n<?xml ?><!--[if IE]> ${'x'.repeat(3000)} -->\n${page}`),
+  'a web page that is too long to read': (response) => response.end(`${page}${' '.repeat(3_000_000)}`),
+  'a web page that breaks off': (response) => response.write(page, () => response.destroy()),
+}))
+  test(`${kind} acknowledges nothing, is retried after 30 s, and keeps a skip from saying that no listener has the command`, async (t) => {
+    let isFixed = false
+    const { listener, clock, attempts, commit } = await listen(t, (_request, _body, response) =>
+      isFixed ? response.writeHead(204).end() : send(response),
+    )
+    commit(7)
+    assert.match(await until('the failure', () => listener.blocked), /Shopfront.*is a web page.*APP_WEBHOOK_URL/)
+    assert.deepEqual([listener.acknowledgedIndex, listener.stopsAt, attempts[0].outcome], [6, null, 'failed'])
+    await assert.rejects(listener.stateOfCommand(7), /may have taken the command/)
+    assert.ok(clock.dueInMs.includes(30_000))
+    isFixed = true
+    await clock.advance(30_000)
+    await until('the acknowledgement', () => listener.acknowledgedIndex === 7)
+  })
+
+test('an answer that only holds HTML, or has its content type, acknowledges the commands', async (t) => {
+  const answers = ['OK', `{"echo":"${page}"}`, `Saved ${page}`, '<html-export/>', '<!---->'.repeat(5000)]
+  const { deliver, logged } = await listen(t, (_request, _body, response) =>
+    response.writeHead(200, { 'content-type': 'text/html' }).end(answers.shift()),
   )
+  for (const index of [7, 8, 9, 10, 11]) await deliver(index)
+  assert.deepEqual([answers, logged], [[], []])
+})
+
+test('the header raft-probe asks for probes, whose `after` is harmless to save', async (t) => {
+  const bodies: unknown[] = []
+  const { listener, clock, deliver } = await listen(t, (_request, body, response) => {
+    bodies.push(JSON.parse(String(body)))
+    response.writeHead(204, { 'raft-probe': 'true' }).end()
+  })
   await deliver(7)
-  assert.deepEqual([logged, attempts[0].answer], [[], null])
-  page = '\n<!-- built -->\n<!DOCTYPE html><html><head><title>Shopfront</title></head></html>'
-  await deliver(8)
-  await deliver(9)
-  assert.match(logged.join('\n'), /^listener-web-page: .*APP_WEBHOOK_URL.*$/)
-  assert.match(attempts[2].answer ?? '', /web page.*Shopfront/)
+  listener.probeSoon()
+  await clock.advance(1000)
+  assert.deepEqual(await until('the probe', () => bodies[1]), {
+    cluster: 'shop',
+    node: 'n1',
+    after: 1,
+    probe: true,
+    commands: [],
+  })
 })
 
 test('an answer that does not end is logged long before its timeout', async (t) => {

@@ -6,6 +6,7 @@ import type { HealthGate } from '../../../src/server/delivery/http/health.ts'
 import { unanswered } from '../../../src/server/delivery/http/no-answer.ts'
 import { ListenerDelivery } from '../../../src/server/delivery/listener/listener.ts'
 import type { ListenerRequest } from '../../../src/server/delivery/listener/parts.ts'
+import type { ProbeSetting } from '../../../src/server/delivery/listener/probing.ts'
 import type { DeliveryAttempt } from '../../../src/server/node/ports.ts'
 import { FakeClock, FakeLog } from '../../tools/delivery/fixtures.ts'
 import { entry } from '../../tools/entries.ts'
@@ -27,11 +28,13 @@ export function setUp(position = 0) {
   const route = {
     calls: [] as string[],
     isConnecting: false,
+    /** Whether its answers have the header `raft-probe`. */
+    takesProbes: false,
     answer: (_request: ListenerRequest): Answer | Error | Promise<Answer | Error> => [200],
   }
   const disk = {
     isFull: false,
-    saved: { index: position, position, missed: 0, missedAtMs: 0, taken: 0, foreign: 0, doubted: 0 },
+    saved: { index: position, position, missed: 0, missedAtMs: 0, taken: 0, foreign: 0, doubted: 0, takesProbes: 0 },
   }
   const attempts: DeliveryAttempt[] = []
   async function post(request: ListenerRequest) {
@@ -42,10 +45,10 @@ export function setUp(position = 0) {
     const answer = await route.answer(request)
     if (answer instanceof Error) return { ...unanswered(answer), http: null }
     const [status, body = '', retryAfter = null] = answer
-    const http = { status, body, retryAfter }
+    const http = { status, body, retryAfter, takesProbes: route.takesProbes }
     return { ...(commands.length === 0 ? judgeProbeAnswer : judgeListenerAnswer)(http, 0), http }
   }
-  async function start({ probes = false, gate = null as HealthGate | null } = {}) {
+  async function start({ probes = 'auto' as ProbeSetting, gate = null as HealthGate | null } = {}) {
     const listener = new ListenerDelivery({
       hook: { post, isConnecting: route.isConnecting, close: async () => {} },
       place: {

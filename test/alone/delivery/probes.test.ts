@@ -39,7 +39,7 @@ function held(answer: (request: ListenerRequest) => Answer) {
   }
 }
 
-test('a listener that has not opted in is never probed', async () => {
+test('a listener that has shown no knowledge of probes is not probed', async () => {
   const { route, clock, start } = setUp(6)
   const gate = new FakeGate()
   const listener = await start({ gate })
@@ -208,7 +208,7 @@ test('a listener that refuses probes holds back no barrier, and its position sta
     route.answer = () => [status]
     const listener = await start({ probes: true })
     assert.deepEqual([listener.acknowledgedIndex, listener.blocked, listener.progress.confirmedMs], [6, null, null])
-    assert.match(listener.progress.probeFailure ?? '', /remove APP_WEBHOOK_PROBE/)
+    assert.match(listener.progress.probeFailure ?? '', /set APP_WEBHOOK_PROBE=false/)
     route.answer = strictAt(6)
     await clock.advance(2000)
     assert.deepEqual([listener.progress.probeFailure, listener.progress.confirmedMs], [undefined, 2000])

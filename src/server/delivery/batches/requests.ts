@@ -1,8 +1,8 @@
 // The request that the application has not answered yet, and the record of one that has ended.
 
 import type { Clock, DeliveryAttempt, HookReceiver } from '../../node/ports.ts'
-import type { ApplicationHooks, Exchange, HookAnswer } from '../hooks.ts'
-import { isWebPage, startOf } from '../http/answers.ts'
+import type { ApplicationHooks, Exchange } from '../hooks.ts'
+import { startOf } from '../http/answers.ts'
 import { type Batch, rangeOf } from './batches.ts'
 import type { Suspects } from './suspects.ts'
 
@@ -49,12 +49,6 @@ export class Requests {
   }
 }
 
-/** The text of an acknowledgement is shown only if it is a web page, because that suggests a wrong URL. */
-function shownAnswer(http: HookAnswer, outcome: DeliveryAttempt['outcome']): string | null {
-  if (outcome !== 'applied') return startOf(http)
-  return isWebPage(http) ? `A web page, so check APP_WEBHOOK_URL: ${startOf(http) ?? 'no text'}` : null
-}
-
 export function attemptOf(
   batch: Batch,
   { http }: Exchange,
@@ -68,7 +62,7 @@ export function attemptOf(
 ): DeliveryAttempt {
   const { first: firstIndex, last: lastIndex } = rangeOf(batch)
   const commands = batch.commands.length
-  const answer = http ? shownAnswer(http, outcome) : null
+  const answer = http && outcome !== 'applied' ? startOf(http) : null
   return {
     after,
     firstIndex,

@@ -44,6 +44,10 @@ export type ListenerOutcome = { readonly type: 'acknowledged' } | NamedPosition 
 /** Interprets a listener's answer to a batch: an acknowledgement, the listener's own position, or a failure. */
 export function judgeListenerAnswer(answer: HookAnswer, unixMs: number): ListenerOutcome {
   const { status } = answer
+  if (isWebPage(answer))
+    return misconfigured(
+      `${describe(answer)}, which is a web page and acknowledges nothing: correct APP_WEBHOOK_URL, or let the listener answer 204`,
+    )
   if (status >= 200 && status < 300) return { type: 'acknowledged' }
   if (status === 409) return judgeNamedPosition(answer)
   const isExplained = !isTransient(status) && (isAboutHook(status) || status === 413 || status === 400)
@@ -55,13 +59,18 @@ export function judgeListenerAnswer(answer: HookAnswer, unixMs: number): Listene
 export function judgeProbeAnswer(answer: HookAnswer, unixMs: number): ListenerOutcome {
   if (answer.status === 500) return unavailable(answer, unixMs, ' to a probe')
   if (answer.status !== 400 && answer.status !== 422) return judgeListenerAnswer(answer, unixMs)
-  const next = 'Let it accept a request whose `commands` is empty, or remove APP_WEBHOOK_PROBE'
+  const next = 'Let it accept a request whose `commands` is empty, or set APP_WEBHOOK_PROBE=false'
   return unavailable(answer, unixMs, ` to a probe. ${next}`)
 }
 
-/** Whether a 2xx holds a whole page of HTML. Its content type proves nothing: Express sends any text as HTML. */
+const maxPreambleLength = 16 * 1024
+/** What may precede the first tag of a page: spaces, comments, and the declaration of XML. */
+const preamble = /^(?:\s|<!--[\s\S]*?-->|<\?xml[^>]*>)*/
+
+/** Whether a 2xx begins as a page of HTML. Its content type proves nothing: Express sends any text as HTML. */
 export function isWebPage({ status, body }: HookAnswer): boolean {
-  return status >= 200 && status < 300 && /<(!doctype html|html)\b/i.test(body?.slice(0, maxStartLength) ?? '')
+  if (!body || status < 200 || status >= 300) return false
+  return /^<(!doctype\s+html|html|head|body)[\s>]/i.test(body.slice(0, maxPreambleLength).replace(preamble, ''))
 }
 
 /**

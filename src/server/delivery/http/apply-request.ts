@@ -10,9 +10,6 @@ import { dueOf } from '../../store/schedules.ts'
  */
 export const maxRequestBytes = 32 * 1024 * 1024
 
-/** `after` in a probe. No listener has this position, so a listener that compares it answers 409 and writes nothing. */
-export const probeAfter = Number.MAX_SAFE_INTEGER
-
 const comma = 0x2c
 const tail = ']}'
 
@@ -27,7 +24,7 @@ export class ApplyBodyEncoder {
   }
 
   /** Returns the body of a request that only asks for the position. */
-  encodeProbe(after = probeAfter): Buffer {
+  encodeProbe(after: number): Buffer {
     return Buffer.from(`${this.#head}${after},"probe":true,"commands":[${tail}`)
   }
 

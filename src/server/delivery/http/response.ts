@@ -50,6 +50,7 @@ export function answerOf({ status, headers, bytes }: Response, { url, maxBytes, 
     retryAfter: typeof retryAfter === 'string' ? retryAfter : null,
     body: text?.startsWith('\ufeff') ? text.slice(1) : text,
   }
+  if (headers['raft-probe'] === 'true') answer.takesProbes = true
   if (censor !== undefined) answer.censor = censor
   if (plain === undefined && encoding !== undefined) answer.unreadEncoding = encoding
   if (status >= 300 && status < 400 && typeof location === 'string' && URL.canParse(location, url))

@@ -9,8 +9,8 @@ import { HealthCheck } from '../http/health.ts'
 import { HookClient } from '../http/hook-client.ts'
 import { WebhookSigner } from '../http/webhook-signature.ts'
 import { ListenerDelivery } from './listener.ts'
-import { OddAnswers } from './odd-answers.ts'
 import type { ListenerHook, ListenerOptions } from './parts.ts'
+import { watchUnfinishedAnswers } from './unfinished-answers.ts'
 
 interface ConnectOptions extends Omit<ListenerOptions, 'hook' | 'gate'> {
   /** APP_WEBHOOK_URL */
@@ -55,7 +55,7 @@ export function connectListener(options: ConnectOptions): Listener {
     needsNoBody: true,
     shownAs: href === `${origin}/` ? href : `${origin}/***`,
   })
-  const oddAnswers = new OddAnswers(clock, options.logger)
+  const unfinished = watchUnfinishedAnswers(clock, options.logger)
   const poster = new BatchPoster({
     client,
     path: href.slice(origin.length),
@@ -63,17 +63,17 @@ export function connectListener(options: ConnectOptions): Listener {
     timeoutMs,
     maxResponseBytes: null,
     mayRepeat: true,
-    onHeaders: () => oddAnswers.began(),
+    onHeaders: unfinished.began,
   })
   const encoders = { usual: new ApplyBodyEncoder(cluster, node), missed: new ApplyBodyEncoder(cluster, node, true) }
   const hook: ListenerHook = {
     async post({ after, isMissed, commands }) {
       const encoder = encoders[isMissed ? 'missed' : 'usual']
       const isProbe = commands.length === 0
-      const body = isProbe ? encoder.encodeProbe() : encoder.encode(after, commands)
+      const body = isProbe ? encoder.encodeProbe(after) : encoder.encode(after, commands)
       const judge = isProbe ? judgeProbeAnswer : judgeListenerAnswer
       const outcome = await poster.post(commands, body, (answer) => judge(answer, clock.unixMs()))
-      oddAnswers.ended(outcome.http ?? null)
+      unfinished.ended()
       return outcome
     },
     get isConnecting() {

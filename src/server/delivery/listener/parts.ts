@@ -14,6 +14,7 @@ import type { HealthGate } from '../http/health.ts'
 import { Obstacle, type ObstacleOptions } from '../shared/obstacle.ts'
 import { Place, type PlaceStore } from './place.ts'
 import { Probes } from './probes.ts'
+import { type ProbeSetting, Probing } from './probing.ts'
 import { Redelivery } from './redelivery.ts'
 import { Tracker } from './tracker.ts'
 
@@ -35,8 +36,8 @@ export interface ListenerOptions extends BatchLimits, Pick<ObstacleOptions, 'ran
   readonly place: PlaceStore
   /** Health check that holds back requests while the listener is unhealthy. Null without APP_HEALTH. */
   readonly gate: HealthGate | null
-  /** APP_WEBHOOK_PROBE: whether the node may ask the listener for its position. Default: false. */
-  readonly probes?: boolean
+  /** APP_WEBHOOK_PROBE: whether the node asks the listener for its position. */
+  readonly probes: ProbeSetting
   readonly clock: Clock
   /** Called when the log is damaged or the disk has failed. The process must then end. */
   readonly onFatal: (error: FatalError) => void
@@ -61,7 +62,6 @@ export function createParts(options: ListenerOptions) {
     requests: new Requests(clock, batches.suspects, options.hook),
     redelivery: new Redelivery(place, clock),
     sleeper: new Sleeper(clock),
-    /** Null without APP_WEBHOOK_PROBE. */
-    probes: options.probes ? new Probes({ ...options, isRegular: options.gate !== null }) : null,
+    probing: new Probing(options.probes, place, new Probes({ ...options, isRegular: options.gate !== null })),
   }
 }

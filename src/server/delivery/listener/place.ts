@@ -31,6 +31,8 @@ export interface SavedPlace {
   readonly foreign: number
   /** The listener may have the commands through this index, although it has not acknowledged them. */
   readonly doubted: number
+  /** 1 if the listener has shown that it takes probes. Otherwise 0. */
+  readonly takesProbes: number
 }
 
 export interface PlaceStore {
@@ -101,6 +103,13 @@ export class Place {
     const doubted = Math.min(index, maxIndex)
     if (doubted <= Math.max(this.#now.doubted, this.takenIndex)) return
     this.#now = { ...this.#now, doubted }
+    void this.flush()
+  }
+
+  /** Records whether the listener takes probes. */
+  noteProbes(takesProbes: 0 | 1): void {
+    if (takesProbes === this.#now.takesProbes) return
+    this.#now = { ...this.#now, takesProbes }
     void this.flush()
   }
 

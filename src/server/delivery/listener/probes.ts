@@ -1,4 +1,4 @@
-// Decides when to probe a listener (APP_WEBHOOK_PROBE). A probe is a request without commands, to which the listener
+// Decides when to probe a listener. A probe is a request without commands, to which the listener
 // answers with its position. Invariant: only a request that was sent after a doubt can end that doubt.
 
 import type { Clock } from '../../node/ports.ts'

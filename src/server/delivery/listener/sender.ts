@@ -4,12 +4,10 @@ import type { DeliveryOutcome, ListenerEvents, ListenerProgress, ListenerSource 
 import { type Batch, rangeOf } from '../batches/batches.ts'
 import { attemptOf } from '../batches/requests.ts'
 import type { Exchange, HookFailure } from '../hooks.ts'
-import { type ListenerOutcome, refusedInPlace } from '../http/answers.ts'
-import { probeAfter } from '../http/apply-request.ts'
+import { isWebPage, type ListenerOutcome, refusedInPlace } from '../http/answers.ts'
 import type { FailedAttempt } from '../shared/obstacle.ts'
 import { type ListenerParts, maxBackoffMs } from './parts.ts'
 import { maxIndex } from './place.ts'
-import type { Probes } from './probes.ts'
 
 const maxRetryAfterMs = 30_000
 /** Pause before the next probe, if the listener is at a command whose commit this node will learn in a moment. */
@@ -27,7 +25,7 @@ export class Sender {
 
   /** Sends a batch, and then advances, pauses, or moves to the position in a 409. */
   async post(batch: Batch, source: ListenerSource, events: ListenerEvents): Promise<void> {
-    const { clock, place, batches, tracker, probes, redelivery } = this.#parts
+    const { clock, place, batches, tracker, probing, redelivery } = this.#parts
     const { position: after, missed } = place.now
     const sentMs = clock.monotonicMs()
     const answer = await this.#send(batch, after)
@@ -38,7 +36,7 @@ export class Sender {
     const outcome = answer.type === 'elsewhere' && answer.position === after ? refusedInPlace(after) : answer
     if (outcome.type === 'acknowledged') {
       tracker.advance(batch)
-      probes?.confirmed(sentMs, 'batch')
+      probing.schedule.confirmed(sentMs, 'batch')
       redelivery.report({ outcome: 'taken' })
       record('applied', null)
     } else if (outcome.type === 'failed') {
@@ -46,7 +44,7 @@ export class Sender {
       record('failed', outcome.reason)
     } else {
       const refusal = await tracker.follow(source, outcome)
-      if (refusal === null) probes?.confirmed(sentMs, 'batch')
+      if (refusal === null) probing.schedule.confirmed(sentMs, 'batch')
       if (refusal === null) redelivery.report({ outcome: 'overruled', position: outcome.position })
       else this.pause(refusal)
       record(refusal === null || refusal.kind === 'ahead' ? 'elsewhere' : 'failed', refusal?.reason ?? null)
@@ -54,11 +52,13 @@ export class Sender {
   }
 
   /** Asks the listener for its position. The delivery loop waits for the answer, so no batch races with a probe. */
-  async probe(source: ListenerSource, probes: Probes): Promise<void> {
-    const { clock, tracker, obstacle } = this.#parts
+  async probe(source: ListenerSource): Promise<void> {
+    const { clock, tracker, obstacle, probing } = this.#parts
     const sentMs = clock.monotonicMs()
-    const answer = await this.#send(null, probeAfter)
-    if (obstacle.isClosed) return
+    const answer = await this.#send(null, probing.after(source))
+    const probes = probing.active
+    // A listener that knows nothing of probes has confirmed nothing, so a gap stays open.
+    if (obstacle.isClosed || probes === null) return
     if (answer.type === 'failed') {
       probes.failed(answer, Math.min(Math.max(answer.retryAfterMs ?? 0, maxBackoffMs), maxRetryAfterMs))
       // An earlier refusal of the position may be outdated, because the listener is stopped to replace its database.
@@ -87,21 +87,22 @@ export class Sender {
 
   /** Posts a batch, or with null a probe, and records the answer for the status. */
   async #send(batch: Batch | null, after: number): Promise<ListenerOutcome & Exchange> {
-    const { clock, hook, place, probes, requests, tracker } = this.#parts
-    probes?.sending()
+    const { clock, hook, place, probing, requests, tracker } = this.#parts
+    probing.schedule.sending()
     const request = hook.post({ after, isMissed: place.now.missed === 1, commands: batch?.commands ?? [] })
     const answer = await requests.answerTo(batch, request)
+    probing.learn(answer, batch === null ? 'probe' : 'batch')
     if (answer.http) this.lastAnswer = { status: answer.http.status, atMs: clock.monotonicMs() }
     this.isDown = answer.type === 'failed' && answer.cause === 'refused'
     if (answer.type === 'elsewhere') tracker.note({ type: 'names', position: Math.min(answer.position, maxIndex) })
     return answer
   }
 
-  /** Records a failed batch and pauses delivery. If the answer was lost, notes that the listener may have the batch. */
+  /** Records a failed batch and pauses delivery. Notes if the listener may have the batch nevertheless. */
   #fail(batch: Batch, failure: HookFailure & Exchange): void {
     const { place, batches } = this.#parts
     const isAnswerLost = failure.cause === 'timeout' || (failure.http === null && failure.cause !== 'refused')
-    if (isAnswerLost) place.doubt(rangeOf(batch).last)
+    if (isAnswerLost || (failure.http && isWebPage(failure.http))) place.doubt(rangeOf(batch).last)
     // A listener that has refused every request so far is more likely set up wrongly than stopped by one command.
     const isGeneral = failure.http?.status === 400 && place.takenIndex === 0
     batches.fail(batch, isGeneral ? { ...failure, cause: 'general' } : failure)

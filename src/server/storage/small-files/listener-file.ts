@@ -16,6 +16,7 @@ const names = [
   'taken',
   'foreign',
   'doubted',
+  'takesProbes',
 ] as const
 const format = { file: listenerName, title: 'the position of the listener', names }
 
