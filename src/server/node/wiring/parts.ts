@@ -74,7 +74,7 @@ export function createParts(core: Core) {
   const memberChanges = new MemberChanges(core, reports, roster)
   const membership = new Membership(core, memberChanges, core.randomId())
   const rivals = new Rivals(core, reports, contacts, membership)
-  const routing = new Routing(core, proposals, rivals)
+  const routing = new Routing(core, proposals, { rivals, listeners })
   const sessions = new SessionService(core, reads, routing, relay)
   const timekeeper = new Timekeeper(core, routing)
   const jobs = new Jobs(core)

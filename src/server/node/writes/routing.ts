@@ -7,6 +7,7 @@ import { isMember, nodeName } from '../../raft/configuration.ts'
 import type { Entry, NodeId, Proposal } from '../../raft/entry.ts'
 import type { ProposalRefusal } from '../../raft/work.ts'
 import { addsData, encodeStoreCommand, storeCommandProblem } from '../../store/command.ts'
+import { clogged, type Listeners } from '../application/listeners.ts'
 import type { AppliedCommand, NewCommand, ProposalWait } from '../contract.ts'
 import type { Rivals } from '../members/rivals.ts'
 import {
@@ -26,11 +27,17 @@ import { RepeatedKeys, type Repetition } from './repeated-keys.ts'
 
 type Uses = CoreWith<'gate' | 'origin' | 'raft' | 'schedule' | 'state' | 'store' | 'unixMs', 'clock' | 'transport'>
 
+interface Neighbours {
+  readonly rivals: Rivals
+  readonly listeners: Pick<Listeners, 'isClogged'>
+}
+
 export class Routing implements Duty {
   readonly runsOn = 'every node'
   readonly #core: Uses
   readonly #proposals: Proposals
   readonly #rivals: Rivals
+  readonly #listeners: Neighbours['listeners']
   readonly #forwarding: Forwarding
   readonly #keys: RepeatedKeys
   readonly #batchWait = new BatchWait()
@@ -42,10 +49,11 @@ export class Routing implements Duty {
   /** The leader that commands were last forwarded to, and its term. */
   #forwardedTo: { readonly id: NodeId; readonly term: number } | null = null
 
-  constructor(core: Uses, proposals: Proposals, rivals: Rivals) {
+  constructor(core: Uses, proposals: Proposals, { rivals, listeners }: Neighbours) {
     this.#core = core
     this.#proposals = proposals
     this.#rivals = rivals
+    this.#listeners = listeners
     this.#forwarding = new Forwarding(core)
     this.#keys = new RepeatedKeys(core)
   }
@@ -80,7 +88,9 @@ export class Routing implements Duty {
       if (full !== null) throw this.#proposals.refusal('too-many-proposals', full)
       const { gate } = this.#core
       // Otherwise the lines for the store would overtake the refused commands.
-      const refused = gate.isClosed && commands.find(({ kind }) => kind !== 'store')
+      const refused = gate.isClosed
+        ? commands.find(({ kind }) => kind !== 'store')
+        : this.#listeners.isClogged && commands.find((command) => command.kind !== 'store' && !this.#isKnown(command))
       if (refused) throw this.#refusalOf(refused)
       const nowMs = this.#core.options.clock.monotonicMs()
       const answers = new Array<AppliedCommand | ProposalError>(commands.length)
@@ -117,7 +127,7 @@ export class Routing implements Duty {
   }
 
   #refusalOf(command: NewCommand): ProposalError | null {
-    const { raft, store, gate, options } = this.#core
+    const { raft, gate, options } = this.#core
     if (this.#core.state !== 'running') {
       const doing = this.#core.state === 'new' ? 'starting' : 'shutting down'
       return this.#proposals.refusal('shutting-down', `Cannot propose: this node is ${doing}`)
@@ -133,10 +143,16 @@ export class Routing implements Duty {
       if (gate.mayBeOutdated) return this.#proposals.refusal('shutting-down', 'Cannot propose: this node is starting')
       return this.#proposals.refusal(...gate.refusal('propose'))
     }
+    if (command.kind !== 'store' && this.#listeners.isClogged && !this.#isKnown(command))
+      return this.#proposals.refusal('storage-full', `Cannot propose: ${clogged}`)
     const { refusal } = this.#rivals
-    // A repeated command that the store knows still gets its answer.
-    const isKnown = refusal !== null && typeof command.key === 'string' && store.find(command.key) !== null
-    return refusal === null || isKnown ? null : this.#proposals.refusal('no-leader', `Cannot propose: ${refusal}`)
+    if (refusal === null || this.#isKnown(command)) return null
+    return this.#proposals.refusal('no-leader', `Cannot propose: ${refusal}`)
+  }
+
+  /** Whether the store knows the key of this command. Such a repeat gets its answer even while others are refused. */
+  #isKnown({ key }: NewCommand): boolean {
+    return typeof key === 'string' && this.#core.store.find(key) !== null
   }
 
   /**
