@@ -168,7 +168,7 @@ export const excusedOutcomes = {
   'quiet gap': {
     files: ['worst-day/settle.ts'],
     what: 'The operator proposes a command, so that a listener is told of its gap.',
-    guarantees: ['A listener is told of a gap only together with the next command.'],
+    guarantees: ['is told of a gap only together with the next command.'],
   },
   'time ahead': {
     files: ['invariants/truth.ts', 'whole/history.ts'],
@@ -274,7 +274,7 @@ export const excusedOutcomes = {
   'inherited gap': {
     files: ['listeners/gaps.ts'],
     what: 'The same for a snapshot from a node that lacks the next entry for such a cause.',
-    guarantees: ['It can also miss commands if its node catches up from a node with such a gap in its log.'],
+    guarantees: ['A listener can also miss commands if its node catches up from a node with such a gap in its log.'],
   },
   'foreign position': {
     files: ['world/listener.ts'],

@@ -21,6 +21,8 @@ export function calmProfile(members: number): Profile {
     app: null,
     listener: null,
     probing: 'no probes',
+    isProbeAuto: false,
+    hasCrowdedDisks: false,
     calmReplaceAfterMs: 60_000,
     network: {
       latencyMs: 0.2,

@@ -4,6 +4,7 @@ import { bug, type PlantedBug } from './bug.ts'
 
 const listener = 'server/delivery/listener/listener.ts'
 const parts = 'server/delivery/listener/parts.ts'
+const probing = 'server/delivery/listener/probing.ts'
 const sender = 'server/delivery/listener/sender.ts'
 const named = 'server/delivery/listener/named-position.ts'
 
@@ -58,8 +59,8 @@ export const listenerBugs: readonly PlantedBug[] = [
     ...bug(
       'probe races with a batch',
       listener,
-      'return this.#sender.probe(source, probes)',
-      `(this as any).probing ??= this.#sender.probe(source, probes).then(() => { (this as any).probing = null; sleeper.wake() })
+      'return this.#sender.probe(source)',
+      `(this as any).probing ??= this.#sender.probe(source).then(() => { (this as any).probing = null; sleeper.wake() })
     if (probeInMs === 0) return sleeper.sleep()`,
     ),
     failsWith: /^a probe never overlaps a batch/,
@@ -68,10 +69,26 @@ export const listenerBugs: readonly PlantedBug[] = [
     'probe sent before the commands',
     listener,
     'else if (index >= tracker.commitIndex) await',
-    `else if (reason === null && this.#parts.probes?.dueInMs(false) === 0) await this.#sender.probe(source, this.#parts.probes)
+    `else if (reason === null && this.#probes?.dueInMs(false) === 0) await this.#sender.probe(source)
       else if (index >= tracker.commitIndex) await`,
   ),
-  bug('probe sent without the setting', parts, 'options.probes ? new Probes', 'true ? new Probes'),
+  bug('probe sent without the setting', probing, 'return isOn ? this.schedule : null', 'return this.schedule'),
+  bug(
+    'probe names a number that is unsafe to save',
+    probing,
+    "if (this.#setting !== 'auto') return",
+    'if (true) return',
+  ),
+  bug('header of a listener that takes probes ignored', probing, ' || answer.http?.takesProbes === true', ''),
+  inScene(
+    'nearly full disks keep the commands',
+    bug(
+      'untaken commands dropped',
+      'server/node/application/listeners.ts',
+      'return untakenAfter + 1',
+      'return Infinity',
+    ),
+  ),
   bug('probe sent to an idle listener', parts, 'isRegular: options.gate !== null', 'isRegular: true'),
   bug('probe not repeated with a health check', parts, 'isRegular: options.gate !== null', 'isRegular: false'),
   bug('probe not sent after a barrier', 'server/node/reads/reads.ts', 'listener.probeSoon()', ''),

@@ -4,15 +4,18 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Gaps } from './gaps.ts'
 
+const site = { members: [], aftermath: {}, profile: { listener: {} }, world: { tell() {}, excuse() {} } }
+
 /** The log of the source begins after 100. The member gets its snapshot at 500, and has 170 entries by then. */
 function isExcused(heldAtOffer: number, drop = (gaps: Gaps) => gaps.compacted('source', 100, true)): boolean {
   let held = heldAtOffer
   const invariants = {
     commitIndex: 0,
+    lastTaken: (index: number) => index,
     record: () => ({ issued: Array(held + 1).fill(1) }),
     committed: (index: number) => ({ entry: { term: 1 }, previousCommand: index - 1 }),
   }
-  const gaps = new Gaps({ invariants, profile: { listener: {} }, world: { tell() {}, excuse() {} } } as never)
+  const gaps = new Gaps({ ...site, invariants } as never)
   const receive = (type: string) =>
     gaps.received({ type, from: 'source', to: 'member', file: { lastIncluded: { index: 500 } } } as never)
   drop(gaps)

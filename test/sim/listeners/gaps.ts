@@ -68,6 +68,7 @@ export class Gaps implements Watcher {
   }
 
   compacted(id: NodeId, index: number, isNearlyFull: boolean): void {
+    if (isNearlyFull) this.#checkTaken(id, index)
     if (isNearlyFull) this.#excuse(id, index, 'its disk is nearly full')
     this.#dropped(id, index)
   }
@@ -87,6 +88,17 @@ export class Gaps implements Watcher {
       this.#excuse(id, index, 'its source had reason to drop the next entry')
     }
     this.#dropped(id, index)
+  }
+
+  /** A nearly full disk is no reason to drop a command that no listener has taken. */
+  #checkTaken(id: NodeId, index: number): void {
+    const { members, invariants, aftermath, world, profile } = this.#site
+    if (profile.listener === null || aftermath.hasBegun) return
+    const last = invariants.lastTaken(index)
+    if (members.some(({ listener }) => (listener?.inbox.newestHeard ?? 0) >= last)) return
+    const waiting = members.find((member) => this.#log(member.id).isKept && !this.mayMiss(member.id, last))
+    if (waiting)
+      world.violated('a command stays until a listener has it', `${id} drops ${last}, for which ${waiting.id} waits`)
   }
 
   #held(id: NodeId): number {

@@ -17,6 +17,8 @@ export function isMarked({ payload }: Entry): boolean {
 export class Inbox {
   /** Whether a request has left out commands. */
   hasMissed = false
+  /** The newest command that the listener has ever had. */
+  newestHeard = 0
   readonly #around: Surroundings
   readonly #member: Member
   /** The commands that the listener has ever had, or whose loss it has accepted. */
@@ -35,6 +37,7 @@ export class Inbox {
 
   hear(commands: readonly Entry[]): void {
     for (const command of commands) this.#heard.add(command)
+    this.newestHeard = Math.max(this.newestHeard, commands.at(-1)?.index ?? 0)
   }
 
   has(command: Entry | undefined): boolean {
@@ -76,7 +79,8 @@ export class Inbox {
   check(request: Call): void {
     this.#member.listener?.excuseForeignPosition()
     if (!isProbe(request)) this.#checkOrder(request)
-    else if (request.isMissed) this.#wasToldByProbe = true
+    else if (this.#around.profile.isProbeAuto) this.#checkAutoProbe(request)
+    if (isProbe(request) && request.isMissed) this.#wasToldByProbe = true
     const lacking = this.#lacking(request.through)
     const last = lacking.at(-1)
     if (last === undefined) return
@@ -101,6 +105,16 @@ export class Inbox {
     if (lacking === undefined || this.hasUnknownGap(index)) return
     const barrier = `the barrier at ${index} has passed with position ${position}`
     this.#violated('a delivered command has arrived', `is not at ${lacking.index}, but ${barrier}`)
+  }
+
+  /** Any code may get such a probe, and may save its `after`. */
+  #checkAutoProbe({ after, through, isMissed }: Call): void {
+    const named = this.entryAt(after)
+    if (after > Math.max(through, 1) || (named && isCommand(named)))
+      this.#violated('a probe matches no position', `gets a probe after ${after}, and has entries through ${through}`)
+    if (this.#member.listener?.allowsProbes) return
+    if (!isMissed) this.#violated('only a listener that allows probes gets one', 'gets a probe without a gap')
+    this.#around.world.reached('probe to a listener that knows none')
   }
 
   #checkOrder({ after, isMissed, commands }: ListenerRequest): void {

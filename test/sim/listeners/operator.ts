@@ -28,6 +28,7 @@ export class ListenerOperator {
   async run(): Promise<void> {
     const site = this.#site
     if (site.profile.probing === 'probes and a health check') void this.#restartListeners()
+    if (site.profile.hasCrowdedDisks) void this.#stopAllListeners()
     const everyMs = this.#random.pick([30, 100, 500])
     for (await this.#requests.pause(everyMs); !site.isHealed; await this.#requests.pause(everyMs))
       this.#act(this.#random.pick(this.#hosts))
@@ -58,6 +59,22 @@ export class ListenerOperator {
       await requests.pause(50)
       listener.isDown = false
     }
+  }
+
+  /** All disks are nearly full during the faults, and all listeners are down for long stretches. */
+  async #stopAllListeners(): Promise<void> {
+    const site = this.#site
+    const requests = new Requests(site, site.world.random('outages of listeners'))
+    for (let isDown = false; !site.isHealed; isDown = !isDown) {
+      for (const { disk, listener } of this.#hosts) {
+        disk.isNearlyFull = true
+        listener.isDown = isDown
+      }
+      await requests.pause(isDown ? 800 : 300)
+      if (this.#hosts.some(({ node }) => node?.status().compactionBlocked?.includes('no listener has taken')))
+        site.world.reached('commands refused for lack of a listener')
+    }
+    for (const { disk } of this.#hosts) disk.isNearlyFull = false
   }
 
   get #hosts(): readonly Host[] {

@@ -193,6 +193,8 @@ const listenerSituations = [
   'strict skip',
   'probe told of a gap',
   'idle listener left alone',
+  'commands refused for lack of a listener',
+  'probe to a listener that knows none',
   'dump refilled in a quiet cluster',
 ] as const
 

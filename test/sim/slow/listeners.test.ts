@@ -186,6 +186,67 @@ test('a nearly full disk frees the log, and the status warns of the gap for a da
     assert.doesNotMatch(problemsOf(follower).join(), /listener-missed/)
   }))
 
+test('nearly full disks keep the commands while all listeners are down, and refuse new ones', () =>
+  play((scene, ...hosts) => {
+    const [leader, follower, dead] = hosts
+    dead.listener.isDown = true
+    for (const { disk } of hosts) disk.isNearlyFull = true
+    const taken = proposeMany(scene, leader)
+    scene.until('one dead listener holds no log', () => hosts.every(isShort))
+    for (const { listener } of hosts) listener.isDown = true
+    const keyed = { ...command(), key: 'before' }
+    const acknowledged = [scene.result(leader.node?.proposeCommitted(keyed, 5000)).index]
+    let refusal: ProposalError | undefined
+    while (refusal === undefined && acknowledged.length < 100) {
+      const proposal = leader.node?.proposeCommitted(command(), 5000).then(({ index }) => acknowledged.push(index))
+      scene.result(proposal?.catch((error) => (refusal = error)))
+      scene.run(200)
+    }
+    assert.deepEqual([refusal?.code, refusal?.outcome], ['storage-full', 'not_applied'])
+    assert.match(problemsOf(leader).join(), /log-grows: .*commands that no listener has taken.*Start or fix a listener/)
+    assert.equal(scene.result(leader.node?.proposeCommitted(keyed, 5000)).duplicate, true)
+    for (let count = 0; count < 30; count++) scene.result(scene.write(leader))
+    scene.run(12_000)
+
+    // Only the listener returns that has missed the earlier commands.
+    dead.listener.heal()
+    scene.until('it has the last command', () => dead.listener.position === acknowledged.at(-1))
+    assert.deepEqual(
+      [...dead.listener.taken].filter((index) => index > taken),
+      acknowledged,
+    )
+    scene.until('the logs are short', () => hosts.every(isShort))
+    propose(scene, follower)
+  }))
+
+test('a nearly full disk that has dropped the last taken command still delivers the next one', () =>
+  play((scene, ...hosts) => {
+    const [leader, , lagging] = hosts
+    lagging.listener.isDown = true
+    for (const { disk } of hosts) disk.isNearlyFull = true
+    const taken = proposeMany(scene, leader)
+    for (let count = 0; count < 40; count++) scene.result(scene.write(leader))
+    scene.until('the command has left the log', () => (lagging.node?.status().firstIndex ?? 0) > taken)
+    for (const { listener } of hosts) listener.isDown = true
+    const { index } = propose(scene, leader)
+    lagging.listener.heal()
+    scene.until('the lagging listener has taken the command', () => lagging.listener.taken.has(index))
+  }))
+
+test('a skipped command that no listener has taken holds no log on a nearly full disk', () =>
+  play((scene, ...hosts) => {
+    const [leader] = hosts
+    for (const { disk, listener } of hosts) {
+      disk.isNearlyFull = true
+      listener.isDown = true
+    }
+    scene.result(leader.node?.skip(propose(scene, leader).index, 'strict', 5000))
+    for (let count = 0; count < 40; count++) scene.result(scene.write(leader))
+    scene.run(12_000)
+    scene.until('the logs are short', () => hosts.every(isShort))
+    propose(scene, leader)
+  }))
+
 // Seed 656480276, a false alarm: the listener had the command, and only its node could not know that command's index.
 test('a barrier may pass at position 0 after a listener without a position has refilled commands from before 0.7', () => {
   const calm = calmProfile(3)

@@ -1,5 +1,6 @@
 // The parameters of a whole-stack history. The cluster and its faults are those of a history with sessions.
 
+import { drawsAuto } from '../listeners/probes.ts'
 import { drawProfile, type Profile, sessionSeedStep } from '../profile.ts'
 import { Random } from '../world/random.ts'
 
@@ -27,15 +28,18 @@ export function drawPlan(seed: number, without: readonly string[] = []): Plan {
   const random = new Random(seed, 'whole stack')
   const drawn = drawProfile(seed * sessionSeedStep, [...without.filter((kind) => kind !== 'sessions'), 'fleets'])
   const receiver = random.pick([...receivers, 'machine' as const])
+  const members = random.pick([1, 3, 3, 3, 3, 3, 3, 3, 4, 5])
+  const listener = receiver === 'listener' ? random.pick(['plain', 'strict'] as const) : null
   const profile: Profile = {
     ...drawn,
     seed,
-    members: random.pick([1, 3, 3, 3, 3, 3, 3, 3, 4, 5]),
+    members,
     learners: 0,
     safetyMs: 30_000 / drawn.pace,
     app: null,
     hasErasures: false,
-    listener: receiver === 'listener' ? random.pick(['plain', 'strict'] as const) : null,
+    listener,
+    isProbeAuto: drawsAuto(seed, listener, drawn.probing),
     snapshots: { ...drawn.snapshots, threshold: random.pick([30, 100, 300]) },
     limits: { ...drawn.limits, maxStoreBytes: 2 ** 30 },
   }

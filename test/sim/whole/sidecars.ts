@@ -12,6 +12,7 @@ import { Cursor } from '../../../src/server/storage/small-files/cursor.ts'
 import { openListenerFile } from '../../../src/server/storage/small-files/listener-file.ts'
 import { ResultsFile } from '../../../src/server/storage/small-files/results-file.ts'
 import type { Logger } from '../../../src/server/telemetry/logger.ts'
+import { probeSetting } from '../listeners/probes.ts'
 import type { Member } from '../member.ts'
 import type { NodeProcess, Sidecar, Stack } from '../stack.ts'
 import type { World } from '../world/world.ts'
@@ -131,11 +132,11 @@ export class Sidecars implements Stack {
       onFatal,
     }
     if (receiver === 'listener') {
-      const { probing } = this.#plan.profile
+      const { probing, isProbeAuto } = this.#plan.profile
       const listener = connectListener({
         ...common,
         healthPath: probing === 'probes and a health check' ? '/health' : null,
-        probes: probing !== 'no probes',
+        probes: probeSetting(probing, isProbeAuto),
         place: await openListenerFile(disk, directory),
       })
       return { application: null, listener }

@@ -1,6 +1,7 @@
 // A simulated listener with its database. It may be slow, down or broken, lose answers, and lose its newest commands.
 // listeners/inbox.ts checks the requests that it gets.
 
+import type { Exchange } from '../../../src/server/delivery/hooks.ts'
 import type { ListenerOutcome } from '../../../src/server/delivery/http/answers.ts'
 import type { ListenerRequest } from '../../../src/server/delivery/listener/parts.ts'
 import type { Entry } from '../../../src/server/raft/entry.ts'
@@ -35,6 +36,8 @@ export class SimListener {
   readonly #member: Member
   /** How often it has named a position beyond the leader's log, while no fault could hide that from its node. */
   #timesAhead = 0
+  /** The highest `after` of a probe that it has mistaken for its position. It drops the commands up to there. */
+  #savedAfter = 0
   /** When its database was last replaced, by the clock of the node's process of that time. */
   #loaded: { readonly owner: Owner | null; readonly atMs: number } | null = null
 
@@ -83,6 +86,7 @@ export class SimListener {
     this.inbox.hear(commands)
     this.taken.clear()
     this.#timesAhead = 0
+    this.#savedAfter = 0
     this.#loaded = { owner: this.#member.owner, atMs: this.#member.monotonicMs }
     this.#around.world.tell(this.#member.id, `app   gets a database at ${position}`)
   }
@@ -142,16 +146,30 @@ export class SimListener {
             const extraMs = isProbe(request) && this.#random.chance(0.5) ? this.#random.exponential(20) : 0
             world.after(owner, latencyMs() + extraMs / world.pace, () => {
               if (!isProbe(request)) this.answers.push({ ...request, outcome })
-              resolve(outcome)
+              resolve({ ...outcome, ...this.#headerOf(outcome) })
             })
           })
         }),
     }
   }
 
+  /** Under `auto`, a listener that takes probes says so when it acknowledges a request. */
+  #headerOf({ type }: ListenerOutcome): Exchange {
+    const asksForProbes = this.#around.profile.isProbeAuto && this.allowsProbes && type === 'acknowledged'
+    return asksForProbes ? { http: { status: 204, retryAfter: null, body: '', takesProbes: true } } : {}
+  }
+
+  /** Code that expects at least one command crashes, or takes `after` for its position. */
+  #stumble(after: number): ListenerOutcome {
+    if (this.#random.chance(0.5)) return lost
+    this.#savedAfter = Math.max(this.#savedAfter, after)
+    return { type: 'acknowledged' }
+  }
+
   /** `earlier` are the commands before a request that says `missed`. */
   #take({ after, isMissed, commands }: ListenerRequest, earlier: readonly Entry[]): ListenerOutcome {
     if (this.isDown || this.#random.chance(this.failureChance)) return unavailable
+    if (commands.length === 0 && !this.allowsProbes) return this.#stumble(after)
     const isAfterGap = isMissed && commands.length > 0 && after > this.position
     const acceptsGap = isAfterGap && this.#around.profile.listener !== 'stamped'
     if (this.savesPosition && after !== this.position && !acceptsGap) return this.#namePosition()
@@ -161,7 +179,8 @@ export class SimListener {
       this.#around.world.reached('listener accepted a gap')
     }
     this.inbox.hear([...earlier, ...commands])
-    for (const command of commands) if (command.index > this.position) this.database.apply(command)
+    for (const command of commands)
+      if (command.index > Math.max(this.position, this.#savedAfter)) this.database.apply(command)
     return this.#random.chance(this.failureChance) ? lost : { type: 'acknowledged' }
   }
 

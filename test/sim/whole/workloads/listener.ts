@@ -60,20 +60,26 @@ export class Listener implements Workload {
     const deliveredIndex = () => member.node?.status().listener?.deliveredIndex ?? 0
     const through = commands[0] === undefined ? deliveredIndex() : commands[0].index - 1
     const call = { after, isMissed: missed === true, commands: entries as Entry[], through }
-    if (isProbe(call)) checkProbe(world, member.id, profile.probing, call)
+    if (isProbe(call) && !profile.isProbeAuto) checkProbe(world, member.id, profile.probing, call)
     const outcome = await hook.post(call)
     if (outcome.type === 'elsewhere') response.writeHead(409).end(JSON.stringify({ position: outcome.position }))
-    else response.writeHead(outcome.type === 'acknowledged' ? 204 : 503).end()
+    else
+      response
+        .writeHead(
+          outcome.type === 'acknowledged' ? 204 : 503,
+          outcome.http?.takesProbes ? { 'raft-probe': 'true' } : {},
+        )
+        .end()
   }
 
   async #read(program: Program): Promise<boolean> {
     const { member, raft } = program
     const { invariants } = this.#setting.site
     const committedBefore = invariants.commitIndex
-    const barrier = await program.call('barrier', () => raft.barrier({ wait: 'delivered' }))
+    const barrier = await program.call('barrier', () => raft.barrier())
     if (barrier instanceof SidecarError) return false
     invariants.barrier(program.owner.name, barrier.index, committedBefore)
-    if (!member?.hasForgotten) member?.listener?.inbox.checkBarrier(barrier)
+    if (!member?.hasForgotten) member?.listener?.inbox.checkBarrier({ position: -1, ...barrier })
     member?.listener?.checkConfirmed()
     return true
   }
