@@ -25,13 +25,13 @@ groups:
         annotations:
           summary: 'Commands or all writes through {{ $labels.instance }} fail: {{ $labels.name }}. Run `raft-sidecar why` there.'
           runbook: 'docs/reference/problems.md#{{ $labels.name }}'
-      # A listener's problem is critical only if callers use `wait=delivered`. Its name may change while it lasts.
+      # A listener's problem is critical only if callers wait for it. Its name may change while it lasts.
       - alert: RaftSidecarListenerStuck
         expr: max without (name) (raft_sidecar_problem{severity="critical",name=~"listener-.*"}) == 1
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: 'The listener of {{ $labels.instance }} is stuck, so calls with `wait=delivered` fail there. Run `raft-sidecar why` there.'
+          summary: 'The listener of {{ $labels.instance }} is stuck, so barriers and calls with `wait=delivered` fail there. Run `raft-sidecar why` there.'
           runbook: 'docs/reference/problems.md#listener-failing'
       # Nodes that are down cannot report a problem.
       - alert: RaftSidecarClusterDown

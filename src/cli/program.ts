@@ -339,8 +339,11 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .argument('<index>', 'the index of the command, as status shows it', parseIndex)
     .option('--force', 'skip the command even if hooks have applied it or a member does not answer')
     .addOption(
-      new Option('--strict', 'also refuse if a listener has taken the command, or may have').conflicts('force'),
+      new Option('--strict', 'refuse if a listener has taken the command, or may have, which is the default').conflicts(
+        'force',
+      ),
     )
+    .option('--no-strict', 'skip the command even if a listener has taken it, so that databases can differ')
     .action(call(skip))
 
   timed(

@@ -448,20 +448,19 @@ export const problemNames = [
    */
   'comparison-failed',
   /**
-   * A listener fails or does not answer, so it gets no further commands. Writes still succeed, and the log keeps the
-   * commands until the disk is nearly full. The problem is critical if the listener is
-   * [stuck](../webhooks/listeners.md#a-stuck-listener), because calls with `wait=delivered` then fail.
+   * A listener fails or does not answer, so it gets no further commands. Writes still succeed, and
+   * [the log keeps the commands](../webhooks/listeners.md#missed-commands). The problem is critical if the listener is
+   * [stuck](../webhooks/listeners.md#a-stuck-listener), because barriers and calls with `wait=delivered` then fail.
    *
    * First check that the listener's process runs and does not hang. Then run `raft-sidecar deliveries` on that machine
    * to see the requests and the answers, and fix the listener. If requests time out under load, give the listener's
    * route its own threads and database connections.
    *
    * If only the [probes](../webhooks/listeners.md#the-probe) fail, commands still arrive. Let the listener accept a
-   * request without commands, or remove `APP_WEBHOOK_PROBE`.
+   * request without commands, or set `APP_WEBHOOK_PROBE=false`.
    *
-   * If one command fails on every machine, `status` names it. As a last resort, `raft-sidecar skip INDEX --strict`
-   * drops that command. **A skip cannot be undone.** Without `--strict`, a listener that has taken the command keeps
-   * it, so the databases can differ.
+   * If one command fails on every machine, `status` names it. As a last resort, `raft-sidecar skip INDEX` drops that
+   * command. **A skip cannot be undone.**
    *
    * Delivery also stops if the log no longer has the commands after the listener's saved position. Move its database
    * away, and copy the database of a working instance while this node runs. An earlier copy may be too old. Then start

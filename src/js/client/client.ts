@@ -133,15 +133,18 @@ export interface SkipOptions extends CallOptions {
    * has.
    */
   readonly force?: boolean
-  /** Also refuses if a listener has taken the command, or may have. It cannot be combined with `force`. */
+  /** With false, skips the command even if a listener has taken it, or may have. Default: true, unless `force` is. */
   readonly strict?: boolean
 }
 
 export interface BarrierOptions extends CallOptions {
   /** `lease` needs no round trip, if the node allows it. */
   readonly mode?: 'read-index' | 'lease'
-  /** `delivered` also waits for this node's listener. */
-  readonly wait?: 'delivered'
+  /**
+   * `applied` does not wait for this node's listener. Use it inside the listener and its health check. `delivered` is
+   * the default on a node with a listener.
+   */
+  readonly wait?: 'delivered' | 'applied'
 }
 
 export interface MembershipOptions extends CallOptions {
@@ -190,12 +193,12 @@ export interface Client extends JobAndLockCalls, Operations {
    * Makes all changes together if all conditions hold. Otherwise `succeeded` is false. It takes effect exactly once.
    */
   transaction(transaction: Transaction, options?: TransactionOptions): Promise<TransactionResponse>
-  /**
-   * With `wait: 'delivered'`, waits until this node's listener has every committed command. `position` is its last
-   * command. A read is linearizable if it finds at least that position in the listener's database.
-   */
+  /** With `wait: 'delivered'`, the answer always has `position`, and a node without an application refuses. */
   barrier(options: BarrierOptions & { readonly wait: 'delivered' }): Promise<Required<BarrierResponse>>
-  /** By default, waits until this node's hooks have applied every committed command. A read is then linearizable. */
+  /**
+   * Waits until this node's hooks or listener have every committed command. A read is then linearizable. A read of a
+   * listener's database must also find at least `position` there.
+   */
   barrier(options?: BarrierOptions): Promise<BarrierResponse>
   /** Returns the leader. Returns null if this node knows none, or if it led and a quorum no longer confirms it. */
   leader(options?: NowOptions): Promise<LeaderResponse | null>
@@ -299,7 +302,7 @@ export function createClient(options: ClientOptions = {}): Client {
     transaction: (transaction, options) => transactions.run(transaction, options),
     async barrier(options?: BarrierOptions) {
       const request = requestOf('barrier', 'GET /v1/barrier', options, { ...retried, mode: '?mode', wait: '?wait' })
-      const node = options?.wait === 'delivered' ? caller.nodes.ofListener : caller.nodes.first
+      const node = options?.wait === 'applied' ? caller.nodes.first : caller.nodes.ofListener
       return await caller.callRequest<never>({ ...request, node }, options)
     },
     leader: (options) => leader('leader', options),
@@ -323,9 +326,9 @@ export function createClient(options: ClientOptions = {}): Client {
       changeMember('setMaxVoters', 'PUT /v1/voters', options, JSON.stringify({ maxVoters })),
     // A repeated request cannot skip another command.
     skip(index, options) {
-      // A node of release 0.7 would refuse `strict=false`.
-      const places = { ...retried, force: '?force', strict: options?.strict === false ? '' : '?strict' }
-      return caller.call('skip', `POST /v1/commands/${index}/skip`, options, places)
+      const places = { ...retried, force: '?force', strict: '?strict' }
+      const strict = options?.strict ?? options?.force !== true
+      return caller.call('skip', `POST /v1/commands/${index}/skip`, { ...options, strict }, places)
     },
     async transfer(to, options) {
       const timeoutMs = options?.timeoutMs ?? 10_000

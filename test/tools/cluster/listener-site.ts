@@ -26,6 +26,7 @@ export async function startListenerSite(t: TestContext, size = 1, settings: Reco
     if (route === 'health') return response.end()
     const { after, commands } = JSON.parse(String(body))
     const { rows, ...saved } = dump(id)
+    response.setHeader('raft-probe', 'true')
     if (after !== saved.position) return response.writeHead(409).end(JSON.stringify(saved))
     const { index, timestamp } = commands.at(-1)
     const added = commands.map(({ command }: { command: string }) => command)
@@ -34,7 +35,6 @@ export async function startListenerSite(t: TestContext, size = 1, settings: Reco
   })
   const env = (id: string) => ({
     APP_WEBHOOK_URL: `${server.url}/${id}/commands`,
-    APP_WEBHOOK_PROBE: 'true',
     APP_HEALTH: `/${id}/health`,
     ...settings,
   })

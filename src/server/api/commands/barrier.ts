@@ -14,7 +14,7 @@ const BarrierQuery = Type.Object(
     wait: Type.Optional(
       Type.Enum(['applied', 'delivered'], {
         description:
-          'applied, the default, does not wait for a listener; delivered: wait for the listener of this node too. A read of its database is linearizable if it finds at least `position` there',
+          'delivered, the default on a node with a listener: wait for that listener too. A read of its database is linearizable if it finds at least `position` there; applied: do not wait for a listener. Use it inside the listener and its health check',
       }),
     ),
     mode: Type.Optional(
@@ -32,7 +32,7 @@ export const BarrierResponse = Type.Object(
     position: Type.Optional(
       Type.Integer({
         description:
-          'The last command in the application. Present with `wait=delivered`, or if it describes its `machine`',
+          'The last command in the application. Present after a wait for delivery, or if it describes its `machine`',
       }),
     ),
   },
@@ -56,7 +56,7 @@ export function addBarrier(route: AddRoute, { node, leaseReads }: ApiContext): v
       reader: 'application',
     },
     async (request) => {
-      const { mode = 'read-index', wait } = request.query
+      const { mode = 'read-index', wait = node.receiver === 'listener' ? 'delivered' : 'applied' } = request.query
       requireReceiver(node, wait)
       if (mode === 'lease' && !leaseReads) {
         throw new Refusal(

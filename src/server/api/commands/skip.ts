@@ -16,7 +16,9 @@ import { recordAction } from '../store/recording.ts'
 const SkipQuery = Type.Object(
   {
     timeout: Timeout,
-    strict: urlFlag('true: refuse if a listener has taken the command, or may have. Hooks always have this protection'),
+    strict: urlFlag(
+      'false: skip the command even if a listener has taken it, or may have. Default: true, unless `force` is true',
+    ),
     force: urlFlag(
       'true: skip the command even if an application has applied it, or if a member does not say whether its application has',
     ),
@@ -90,9 +92,9 @@ export function addSkip(route: AddRoute, context: ApiContext): void {
 }
 
 function modeOf({ strict, force }: Static<typeof SkipQuery>): SkipMode {
-  if (strict !== 'true') return force === 'true' ? 'forced' : 'plain'
-  if (force !== 'true') return 'strict'
-  throw new Refusal('invalid-parameter', 'Cannot skip with both `strict` and `force`: choose one of them, or neither.')
+  if (force !== 'true') return strict === 'false' ? 'plain' : 'strict'
+  if (strict !== 'true') return 'forced'
+  throw new Refusal('invalid-parameter', 'Cannot skip with both `strict` and `force`: leave out one of them.')
 }
 
 const repairs = {

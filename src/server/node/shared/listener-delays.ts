@@ -1,4 +1,5 @@
-// Explains why a request with `wait=delivered` has timed out, and notices when such requests block the listener.
+// Explains why a request with `wait=delivered` has timed out, and notices when such requests block the listener. On a
+// node with a listener, a plain barrier is such a request.
 
 import type { Listener } from '../ports.ts'
 
@@ -9,11 +10,11 @@ const starvingForMs = 30_000
 const awaitedForMs = 60_000
 
 export const fullListenerPool =
-  "If requests with `wait=delivered` occupy all workers of the application, none is left for the listener's route. " +
-  'Then give that route a pool of its own. Never use `wait=delivered` inside that route.'
+  "If barriers or requests with `wait=delivered` occupy all workers of the application, none is left for the listener's route. " +
+  'Then give that route a pool of its own. Inside that route, call the node only with `wait=applied`.'
 
 export const openGap =
-  'The listener may lack earlier commands, so `wait=delivered` fails until it acknowledges a new one. Propose a command'
+  'The listener may lack earlier commands, so barriers fail until it acknowledges a new one. Propose a command'
 
 /** Tracks requests with `wait=delivered`, to explain their timeouts and to report a listener that they block. */
 export class ListenerDelays {

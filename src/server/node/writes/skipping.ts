@@ -1,6 +1,6 @@
 // Skips a command that applications reject. First its delivery is paused on all nodes. Then each member reports whether
 // its application has already applied it. Only then is the command skipped, or its delivery resumed. So the
-// applications on healthy nodes keep equal states. Listeners report too, but only `skip --strict` depends on them.
+// applications on healthy nodes keep equal states. So do the listeners, unless the skip is not strict.
 
 import { ProposalError, SkipError } from '../../base/errors.ts'
 import { nodeName } from '../../raft/configuration.ts'
@@ -140,8 +140,8 @@ export class Skipping {
    * after the failing one.
    */
   #mustBeNext(index: number): void {
-    const { receiver, store } = this.#core
-    const stopsAt = receiver?.stopsAt ?? index
+    const { receiver, store, options } = this.#core
+    const stopsAt = options.delivery?.rejected?.index ?? receiver?.stopsAt ?? index
     if (stopsAt < index && store.skips.skipOf(stopsAt) === null)
       throw notSkippableError(index, `delivery stops at the earlier command ${stopsAt}. Fix or skip that one first`)
   }
@@ -210,7 +210,7 @@ function notSkippableError(index: number, why: string): SkipError {
 }
 
 const force = 'Or force the skip, and give the applications that have applied it the state of another one'
-const loosely = 'If the listeners need not stay equal, skip the command without --strict'
+const loosely = 'If the listeners need not stay equal, skip the command with --no-strict'
 const remedies = {
   application: {
     applied: `That also counts if the application has lost its state since. Fix the applications that reject the command. ${force}`,
@@ -219,7 +219,7 @@ const remedies = {
   listener: {
     applied: `Fix the listeners that fail, or their databases. ${loosely}`,
     unknown:
-      'A member is down or runs release 0.7, or its listener got the command and did not answer. If no database has the command, skip it without --strict',
+      'A member is down or runs release 0.7, or its listener got the command and did not answer. If no database has the command, skip it with --no-strict',
   },
 }
 

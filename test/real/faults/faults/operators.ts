@@ -34,16 +34,15 @@ async function skip({ cluster, number, tell }: Scene): Promise<void> {
   const { index } = await cluster.ask('the unreadable command to be committed', ({ client }) =>
     client.propose(unreadableCommand, { ...options, key: `unreadable-${number}`, wait: 'committed' }),
   )
-  const strict = cluster.receiver === 'listener'
-  const advice = `skip ${index}${strict ? ' --strict' : ''}\``
+  const advice = `skip ${index}\``
   await cluster.until(`the status to name command ${index}`, async () =>
     (await cluster.observe()).some((status) => status?.problems.some(({ next }) => next?.includes(advice))),
   )
   await cluster.ask(`the skip of command ${index}`, ({ client }) =>
-    client.skip(index, { ...options, strict }).catch(async (error: unknown) => {
-      // No listener can have this command, and the refusal then advises a plain skip.
-      if (strict && error instanceof SidecarError && error.code === 'member-unreachable')
-        return void (await client.skip(index, options))
+    client.skip(index, options).catch(async (error: unknown) => {
+      // No listener can have this command, and the refusal then advises `--no-strict`.
+      if (cluster.receiver === 'listener' && error instanceof SidecarError && error.code === 'member-unreachable')
+        return void (await client.skip(index, { ...options, strict: false }))
       // An earlier attempt may have succeeded without an answer.
       if (!(error instanceof SidecarError) || error.code !== 'not-skippable') throw error
     }),

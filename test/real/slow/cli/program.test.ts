@@ -179,13 +179,19 @@ Failures that the cluster survives: 1 before the change, 0 during it, 0 after it
     [
       ['skip', '41'],
       always(200, skipped),
-      { method: 'POST', path: '/v1/commands/41/skip', query: { force: 'false', timeout: '5000ms' } },
+      { method: 'POST', path: '/v1/commands/41/skip', query: { force: 'false', strict: 'true', timeout: '5000ms' } },
       'Every node skips command 41 from now on, but it has already been applied\nn1  rejected\nn2  applied\n\nRestart the application of n2 with empty state.\n',
     ],
     [
       ['skip', '41', '--force'],
       always(200, { ...skipped, applications: {}, repair: null }),
-      { query: { force: 'true', timeout: '5000ms' } },
+      { query: { force: 'true', strict: 'false', timeout: '5000ms' } },
+      'Every node skips command 41\n',
+    ],
+    [
+      ['skip', '41', '--no-strict'],
+      always(200, { ...skipped, applications: {}, repair: null }),
+      { query: { force: 'false', strict: 'false', timeout: '5000ms' } },
       'Every node skips command 41\n',
     ],
     [

@@ -58,7 +58,7 @@ async function start(t: TestContext, size: number, settings: (url: string, id: s
   return { cluster, heard, route, call, problem }
 }
 
-test('proposals and barriers wait for the listener on request, and the deliveries show what it answered', async (t) => {
+test('barriers wait for the listener, proposals do so on request, and the deliveries show what it answered', async (t) => {
   const { heard, call, problem } = await start(t, 1)
   assert.equal((await call(`GET /v1/barrier?${delivered}`)).position, 0)
   assert.equal((await call('GET /v1/status')).listener.lastAnswer, null)
@@ -66,12 +66,12 @@ test('proposals and barriers wait for the listener on request, and the deliverie
   assert.deepEqual([first.status, heard], [200, ['a']])
 
   const { index } = await call('POST /v1/commands?timeout=60s', '"bad"', 'k/1')
-  await problem(new RegExp(`skip ${index} --strict`))
+  await problem(new RegExp(`skip ${index}\``))
   const late = await call('POST /v1/commands?wait=delivered&timeout=100ms', '"bad"', 'k/1')
   assert.deepEqual([late.status, late.code, late.outcome, late.index], [504, 'apply-pending', 'committed', index])
   assert.match(late.detail, /answered 500 "No bad orders"/)
-  assert.equal((await call('GET /v1/barrier?timeout=60s')).status, 200)
-  assert.equal((await call('GET /v1/barrier?wait=delivered&timeout=100ms')).code, 'read-timeout')
+  assert.equal((await call('GET /v1/barrier?wait=applied&timeout=60s')).status, 200)
+  assert.equal((await call('GET /v1/barrier?timeout=100ms')).code, 'read-timeout')
   await until('a repeated failure', async () => (await call('GET /v1/deliveries')).deliveries[0].attempts > 2)
   assert.deepEqual(
     (await call('GET /v1/deliveries')).deliveries.map((each) => [
@@ -88,7 +88,7 @@ test('proposals and barriers wait for the listener on request, and the deliverie
 
   const batch = call(`POST /v1/commands/batch?${delivered}`, '"bad"\n"b"', 'k')
   assert.equal((await call(`POST /v1/commands/${index}/skip?strict=true&force=true`)).status, 400)
-  assert.deepEqual((await call(`POST /v1/commands/${index}/skip?strict=true&timeout=60s`)).applications, {
+  assert.deepEqual((await call(`POST /v1/commands/${index}/skip?timeout=60s`)).applications, {
     n1: 'waiting',
   })
   const [skipped, second] = (await batch).results
@@ -97,7 +97,7 @@ test('proposals and barriers wait for the listener on request, and the deliverie
 
   assert.match((await call('POST /v1/deliveries/redeliver?after=1')).detail, /The oldest choice is 0\./)
   assert.equal((await call('POST /v1/deliveries/redeliver?after=0&timeout=60s')).outcome, 'taken')
-  assert.equal((await call(`GET /v1/barrier?${delivered}`)).position, second.index)
+  assert.equal((await call('GET /v1/barrier?timeout=60s')).position, second.index)
   assert.deepEqual(heard, ['a', 'b', 'a', 'b'])
   for (let count = 0; count < 100; count++) await call(`POST /v1/commands?${delivered}`, '"c"')
   assert.equal((await call('GET /v1/deliveries')).deliveries.length, 100)
@@ -127,25 +127,32 @@ test('wait=delivered is refused without an application, and is the usual wait wi
   assert.equal((await call('POST /v1/deliveries/redeliver?after=0')).code, 'cannot-redeliver')
 })
 
-test('a command that other listeners have taken is not offered for skipping, and a strict skip refuses it', async (t) => {
+test('a command that other listeners have taken is not offered for skipping, and a skip refuses it', async (t) => {
   const { cluster, route, call, problem } = await start(t, 3)
   route.answer = ({ url }, response) => response.writeHead(url === '/n1' ? 500 : 204).end()
   const { index } = await call('POST /v1/commands?timeout=60s', '1')
   assert.doesNotMatch(await problem(/n2 and n3 have already delivered/), /skip/)
   const skip = (query: string) => call(`POST /v1/commands/${index}/skip?timeout=60s${query}`)
-  assert.match((await skip('&strict=true')).detail, /the listener of n2, n3 has applied it/)
+  assert.match((await skip('')).detail, /the listener of n2, n3 has applied it.*--no-strict/)
   await cluster.kill('n3', 'SIGTERM')
-  const { applications, repair } = await skip('')
+  const { applications, repair } = await skip('&strict=false')
   assert.deepEqual([applications.n1, applications.n3], ['waiting', 'unknown'])
   assert.match(repair, /The listener of n2.* may differ now/)
+})
+
+test('a health check that waits for itself is told so by the status', async (t) => {
+  const { route, call, problem } = await start(t, 1, () => ({ APP_HEALTH: '/health' }))
+  route.answer = async (_request, response) =>
+    response.writeHead((await call('GET /v1/barrier?timeout=1s')).status).end()
+  await problem(/If the health check calls the barrier, give that call `wait=applied`/)
 })
 
 test('a listener that waits for itself is told so by the timeout and by the status', async (t) => {
   const { route, call, problem } = await start(t, 1)
   const errors: string[] = []
-  route.answer = async () => void errors.push((await call('GET /v1/barrier?wait=delivered&timeout=3s')).detail)
+  route.answer = async () => void errors.push((await call('GET /v1/barrier?timeout=3s')).detail)
   await call('POST /v1/commands?timeout=60s', '1')
-  assert.match(await until('the timeout', () => errors[0]), /a pool of its own. Never use `wait=delivered` inside/)
+  assert.match(await until('the timeout', () => errors[0]), /a pool of its own. Inside that route, .* `wait=applied`/)
   await problem(/a pool of its own/)
 })
 

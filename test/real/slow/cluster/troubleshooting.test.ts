@@ -24,7 +24,7 @@ WARNING   The listener gets no commands: The application answered 500 "price is
           same problem. \`raft-sidecar deliveries\` on its machine shows the
           command and the answer. If that command is the cause, fix the
           listener, or drop the command permanently with
-          \`raft-sidecar skip 18129216111906 --strict\`. (For 11s.)`
+          \`raft-sidecar skip 18129216111906\`. (For 11s.)`
 
 const poisonedStatus = `${poisoned}
           For details and the manual, run \`raft-sidecar why\`.

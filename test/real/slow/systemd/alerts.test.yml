@@ -44,7 +44,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: raft-sidecar, instance: n1, severity: critical }
             exp_annotations:
-              summary: "The listener of n1 is stuck, so calls with `wait=delivered` fail there. Run `raft-sidecar why` there."
+              summary: "The listener of n1 is stuck, so barriers and calls with `wait=delivered` fail there. Run `raft-sidecar why` there."
               runbook: "docs/reference/problems.md#listener-failing"
   - name: a node that cannot be scraped alerts after five minutes
     interval: 15s

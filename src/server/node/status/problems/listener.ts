@@ -13,7 +13,8 @@ import { type FoundProblem, sentence, some, startIfStopped, warning } from '../.
 const maxLagMs = 10_000
 const slowAnswerMs = 500
 
-const kept = 'The log keeps its commands until the disk is nearly full.'
+const barrierInCheck = 'If the health check calls the barrier, give that call `wait=applied`, or it waits for itself.'
+const kept = 'The log keeps its commands, until another listener has them and the disk is nearly full.'
 
 /** Returns the problems of one listener. `whose` is the subject of their messages, such as "The listener of n2". */
 export function listenerProblems(whose: string, listener: ListenerStatus, status: NodeStatus): readonly FoundProblem[] {
@@ -42,7 +43,7 @@ function escalateIfStuck(problem: FoundProblem, listener: ListenerStatus, { memb
   return {
     ...problem,
     severity: 'critical',
-    what: `${problem.what} Calls with \`wait=delivered\` fail on its node.`,
+    what: `${problem.what} Barriers and calls with \`wait=delivered\` fail on its node.`,
     fails: hasBetter && !listener.isDown ? ['application'] : problem.fails,
   }
 }
@@ -61,8 +62,11 @@ function withCause(problem: FoundProblem, listener: ListenerStatus, status: Node
   // Say that the application's worker pool may be full only if the listener is still slow. A quick failure has another
   // cause.
   const isStarving = listener.isStarving && (blocked === null || (unansweredMs ?? 0) >= slowAnswerMs)
+  const mayWaitForItself = listener.isAwaited && !listener.isHealthy
   const advice = (more: string | null) =>
-    [problem.next, isStarving && fullListenerPool, more].filter(Boolean).join(' ') || null
+    [problem.next, isStarving && fullListenerPool, mayWaitForItself && barrierInCheck, more]
+      .filter(Boolean)
+      .join(' ') || null
   if (stopsAt === null) return { ...problem, next: advice(null) }
   const what = `${problem.what} Delivery stops at command ${stopsAt}`
   const takers = status.members.filter(({ self, report }) => {
@@ -74,7 +78,7 @@ function withCause(problem: FoundProblem, listener: ListenerStatus, status: Node
     const passed = `which ${some(takers.map(({ id }) => id))} ${takers.length === 1 ? 'has' : 'have'} already delivered`
     return { ...problem, what: `${what}, ${passed}.`, next: advice(`Fix the listener or its database. ${look}`) }
   }
-  const skip = `If that command is the cause, fix the listener, or drop the command permanently with \`raft-sidecar skip ${stopsAt} --strict\`.`
+  const skip = `If that command is the cause, fix the listener, or drop the command permanently with \`raft-sidecar skip ${stopsAt}\`.`
   return { ...problem, what: `${what}.`, next: advice(`${look} ${skip}`) }
 }
 
@@ -113,6 +117,6 @@ function deliveryProblem(whose: string, listener: ListenerStatus, status: NodeSt
 function probeProblem(whose: string, failure: string, { isDown, lastAnswer }: ListenerStatus): FoundProblem {
   const what = `${whose} has failed a probe, so its position is unconfirmed: ${sentence(failure)}`
   // The failure of a 400 or a 422 has this advice already.
-  const ofCrash = 'If it cannot handle a request whose `commands` is empty, remove APP_WEBHOOK_PROBE.'
+  const ofCrash = 'If it cannot handle a request whose `commands` is empty, set APP_WEBHOOK_PROBE=false.'
   return warning('listener-failing', what, isDown ? startIfStopped : lastAnswer?.status === 500 ? ofCrash : null)
 }

@@ -308,3 +308,11 @@ test('a strict skip refuses a command that only waits after the failing one', as
   await bench.advance(200)
   assert.match(String(skipping.error), /stops at the earlier command 1/)
 })
+
+test('a strict skip refuses a command that only waits after one that the hooks reject', async () => {
+  const bench = new Bench()
+  bench.member('n1').delivery.rejected = { index: 1, reason: 'No such account' }
+  const skipping = bench.skip(2, 'strict')
+  await bench.advance(200)
+  assert.match(String(skipping.error), /stops at the earlier command 1/)
+})

@@ -191,7 +191,7 @@ test('the Worker applies every order once and in order, through a killed leader 
   const [older = '', newer = ''] = ['o', 'n'].map((letter) => `whsec_${letter.repeat(32)}`)
   const [port] = await freePorts(1)
   const worker = `http://127.0.0.1:${port}`
-  const settings = { APP_WEBHOOK_URL: `${worker}/raft/commands`, APP_WEBHOOK_PROBE: 'true', APP_SECRET: older }
+  const settings = { APP_WEBHOOK_URL: `${worker}/raft/commands`, APP_SECRET: older }
   const { cluster, authority, urls } = await startBehindProxy(t, 3, settings)
   const inside = connect(t, { url: cluster.sidecars.map(({ apiUrl }) => apiUrl), token, onError: () => {} })
 

@@ -52,7 +52,7 @@ test('with a health check, a loaded dump is refilled without any call, and a cra
   const problem = await until('the warning', async () =>
     (await cluster.status('n2'))?.problems.find(({ member, what }) => member === null && what.includes('answered 500')),
   )
-  assert.match(`${problem.what} ${problem.next}`, /has failed a probe.* to a probe.*remove APP_WEBHOOK_PROBE/)
+  assert.match(`${problem.what} ${problem.next}`, /has failed a probe.* to a probe.*set APP_WEBHOOK_PROBE=false/)
 })
 
 test('`status --wait --delivered` never succeeds over a stale database, and says why a probe fails', async (t) => {
