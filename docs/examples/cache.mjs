@@ -14,8 +14,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 // fetch cannot use a Unix socket, so the node's API_LISTEN must be host:port.
 const { PORT = 3000, RAFT_SIDECAR_URL = 'http://127.0.0.1:4001' } = process.env
 const token = credential('API_TOKEN')
-// A node has two secrets during a rotation, and may have none.
+// A node has two secrets during a rotation.
 const secrets = credential('APP_SECRET').match(/(?<=whsec_)[^\s,]+/g) ?? []
+if (secrets.length === 0) throw new Error('Set APP_SECRET to that of the node. It begins with whsec_')
 const maxBatchBytes = 2 * 1024 * 1024
 
 const cache = new Map()
@@ -43,7 +44,7 @@ async function answer(request) {
 async function receive(request) {
   if (!(Number(request.headers['content-length']) <= maxBatchBytes)) return [413, 'Send a length of at most 2 MiB']
   const body = await buffer(request)
-  if (secrets.length > 0 && !isSigned(request.headers, body)) return [401, 'The signature is wrong']
+  if (!isSigned(request.headers, body)) return [401, 'The signature is wrong']
   const { commands, missed } = JSON.parse(body)
   if (missed) cache.clear()
   for (const { index, command } of commands) {
@@ -51,7 +52,7 @@ async function receive(request) {
     cache.delete(command.drop)
     console.log(`Dropped ${command.drop} at index ${index}`)
   }
-  return [200, 'OK']
+  return [200, 'OK', { 'raft-probe': 'true' }] // asks the node for probes
 }
 
 /** Every attempt has the same key, so the command takes effect once. */

@@ -9,8 +9,7 @@ import { Webhook } from 'standardwebhooks'
 const { RAFT_SIDECAR_URL = 'http://127.0.0.1:4001', HOST = '127.0.0.1', PORT = 8080 } = process.env
 const token = credential('API_TOKEN')
 const secret = credential('APP_SECRET')
-// application@.service passes "none" when the node has no secret.
-const hasSecret = secret && secret !== 'none'
+if (!secret?.startsWith('whsec_')) throw new Error('Set APP_SECRET to that of the node. It begins with whsec_')
 
 // PGHOST, PGUSER, PGPASSWORD and PGDATABASE name the database.
 const pool = new pg.Pool({ max: 10, connectionTimeoutMillis: 10_000, query_timeout: 20_000 })
@@ -28,11 +27,12 @@ const app = express()
 
 app.post('/raft/commands', express.raw({ type: () => true, limit: '2mb' }), async (request, response) => {
   const { after, commands } = verifiedBatch(request)
+  response.set('raft-probe', 'true') // The node then also asks for the position while no command comes.
   const conflict = await transaction('BEGIN', async (db) => {
     const [saved] = (await db.query('SELECT position, timestamp FROM raft FOR UPDATE')).rows
     const position = Number(saved.position) // pg returns a bigint as a string.
-    // No position equals the `after` of a probe, so a probe also ends here.
-    if (position !== after) return { position, positionTimestamp: saved.timestamp }
+    // A probe has no commands, and only asks for the position.
+    if (position !== after || commands.length === 0) return { position, positionTimestamp: saved.timestamp }
     for (const entry of commands) await apply(db, entry)
     const last = commands.at(-1)
     await db.query('UPDATE raft SET position = $1, timestamp = $2', [last.index, last.timestamp])
@@ -70,7 +70,8 @@ app.get('/comments/:page', async (request, response) => {
 
 /** The comparison catches a database that has lost commands, as after its restore, until the node has refilled it. */
 async function read(query) {
-  const { position } = await callNode('/v1/barrier?wait=delivered')
+  const { position } = await callNode('/v1/barrier')
+  if (position === undefined) throw httpError(503, 'The node has not waited for the listener.')
   return await transaction('BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY', async (db) => {
     const [saved] = (await db.query('SELECT position FROM raft')).rows
     if (Number(saved.position) < position) throw httpError(503, 'The database is behind. Try again.')
@@ -103,7 +104,7 @@ function isComment(command) {
 function verifiedBatch({ body = '', headers }) {
   let batch
   try {
-    batch = hasSecret ? verify(secret, body, headers) : JSON.parse(body)
+    batch = verify(secret, body, headers)
   } catch (error) {
     throw httpError(error instanceof SyntaxError ? 400 : 401, error.message)
   }

@@ -52,7 +52,8 @@ async function order(raft, request) {
 
 /** The comparison catches a database that has lost commands, as after its restore. */
 async function list(raft, DB) {
-  const { position } = await raft.barrier({ wait: 'delivered' })
+  const { position } = await raft.barrier()
+  if (position === undefined) return new Response('The node has not waited for the listener.', { status: 503 })
   const [saved, orders] = await DB.batch([
     DB.prepare('SELECT position FROM raft'),
     DB.prepare('SELECT number, item FROM orders ORDER BY number'),
