@@ -74,7 +74,7 @@ export function optionsPage(types: DocumentedTypes): string {
     `\`start\` also takes these [options of the client](#options-of-the-client): ${names(without(StartOptions, ownOfStart).map(({ name }) => name))}.`,
 
     '## Options of a listener',
-    'Pass these to `createListener(options)` of `raft-sidecar/listener`. Give `secret`, and either `commit` for [a database](../webhooks/databases.md), or `each` and `missed` for [a cache](../webhooks/commands.md).',
+    'Pass these to `createListener(options)` of `raft-sidecar/listener`. Give either `commit` for [a database](../webhooks/databases.md), or `each` and `missed` for [a cache](../webhooks/commands.md).',
     list(types.CreateListenerOptions),
 
     '## Options of hooks',

@@ -1,4 +1,4 @@
-// A service moves from an earlier release of the library to this one. The sidecars are those of this release.
+// A service moves from an earlier release of the library to this one.
 
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { before, describe, it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { build } from 'esbuild'
-import { commitOfRelease, extract } from '../../../../../scripts/harness/previous-release.ts'
+import { buildPreviousRelease, commitOfRelease, extract } from '../../../../../scripts/harness/previous-release.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import type { ReleaseName } from '../../../../../scripts/release/list.ts'
 import { defineMachine } from '../../../../../src/js/machine/machine.ts'
@@ -108,7 +108,9 @@ describe('the library of release 0.6', {
   })
 
   it('is replaced by atomic instances one by one under load, and then stops at their snapshot', async (t) => {
-    const stage = await Stage.start(3)
+    // Later nodes refuse the snapshots of this library, which does not mark their end.
+    const { program } = await buildPreviousRelease(commitOfRelease('0.12.0'))
+    const stage = await Stage.start(3, {}, 3, program)
     const loads = new Map<string, () => Promise<void>>()
     const stopLoads = () => Promise.all([...loads.values()].map((stop) => stop()))
     t.after(() => Promise.all([stopLoads(), stage.close()]))
