@@ -3,6 +3,7 @@
 import type { Command } from 'commander'
 import type { CheckFlags } from './check-hooks/options.ts'
 import type { CliEnvironment } from './environment.ts'
+import { parsePort } from './input.ts'
 import { examples } from './job-and-lock-program.ts'
 import { printFailure } from './sidecar-call.ts'
 
@@ -26,11 +27,11 @@ export function addCheckHooksCommand(
     .option('--commands <file>', 'a file with one such command per line; - is standard input')
     .option('--peer <url>', 'the hooks of a second new instance, which must reach the same state')
     .option('--secret <secret>', 'sign the requests with this secret (default: APP_SECRET or APP_SECRET_FILE)')
+    .option('--no-secret', 'allow the application to accept unsigned requests')
+    .option('--node-port <port>', "answer a listener's barriers here, to find one that waits for itself", parsePort)
+    .option('--health <path>', 'with --node-port, also call this APP_HEALTH')
     .option('--instance <name>', 'use APP_SECRET and APP_HEADERS of the service raft-sidecar@NAME')
-    .option(
-      '--allow-reset',
-      'run even if the application holds data, or does not report its position; the data is lost',
-    )
+    .option('--allow-reset', 'run even if the application holds data, or has no position hook; the data is lost')
     .option('--timeout-ms <ms>', 'how long an answer may take', '5000')
     .option('--json', 'print one JSON document instead of lines')
     .addHelpText(
@@ -41,12 +42,12 @@ Give one command whose result depends on the state that it changes.
 Give another that adds a new row, to find a restore that keeps old rows. A failed check makes the exit code 1.
 
 Hooks get repeated and overlapping batches, large bodies and odd JSON, and must take and restore snapshots.
-The text fields of your first 50 commands also get texts that databases refuse, such as \\u0000.
+The text fields of your first 50 commands also get texts that databases refuse, such as \\u0000. Their integers get 64 bits.
 Equal SQLite databases can differ in their bytes, so only results and digests can check the restore of such a file.
 
 A listener gets thousands of commands, with odd JSON and texts, bytes, repeats and a gap.
 It also gets a body of 2 MiB, indexes of 16 digits, and wrong signatures. If it saves its position, its 409 is checked.
-A probe comes last, and shows whether APP_WEBHOOK_PROBE=true is safe. A refusal or a crash then fails no check.
+It must survive a probe. Without a position, several processes behind one port go unnoticed.
 Empty its database before each run: the checks stop if the first answer is a 409 with a position above 0.`,
     )
     .addHelpText(

@@ -6,7 +6,9 @@ import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
 import { printable } from '../terminal.ts'
 import { type Checked, type PeerSubject, runChecks } from './check.ts'
+import { standInForNode } from './checks/barrier.ts'
 import { listenerChecks } from './checks/listener.ts'
+import { expectOneState } from './checks/processes.ts'
 import { checksFor } from './checks.ts'
 import { Failure } from './finding.ts'
 import { HookCaller, type PositionReply } from './hooks.ts'
@@ -45,7 +47,7 @@ interface Progress {
 
 /** Runs the checks for an application with hooks, and reports each finding through `found`. */
 async function examineHooks(options: Options, { begin, found }: Progress): Promise<void> {
-  const { peerUrl, secret, samples } = options
+  const { peerUrl, secret, allowsUnsigned, samples } = options
   const hooks = new HookCaller(options)
   const peerHooks = peerUrl === null ? null : new HookCaller({ ...options, url: peerUrl })
   try {
@@ -53,7 +55,7 @@ async function examineHooks(options: Options, { begin, found }: Progress): Promi
     if (subject === null) return
     const peer = peerHooks === null ? null : await startPeer(peerHooks, subject, options)
     begin(subject.log.start, peerHooks === null ? hooks.url : `${hooks.url} and ${peerHooks.url}`)
-    await runChecks(checksFor(subject.description), { subject, peer, secret, samples }, found)
+    await runChecks(checksFor(subject.description), { subject, peer, secret, allowsUnsigned, samples }, found)
   } finally {
     hooks.close()
     peerHooks?.close()
@@ -62,7 +64,7 @@ async function examineHooks(options: Options, { begin, found }: Progress): Promi
 
 /** Runs the checks for a listener, an application with one route for all commands. Reports each finding to `found`. */
 async function examineListener(options: Options, { begin, found }: Progress): Promise<void> {
-  const { shownUrl, secret, samples } = options
+  const { shownUrl, secret, allowsUnsigned, samples, nodePort, health } = options
   // No request can safely ask a listener for its data: it may apply any command, and need not survive an empty batch.
   if (!options.allowReset)
     throw usageError(
@@ -70,15 +72,20 @@ async function examineListener(options: Options, { begin, found }: Progress): Pr
     )
   const log = new SampleLog(0, options.commands)
   const route = new ListenerRoute(options, log)
+  const node = nodePort === null ? null : await standInForNode(nodePort, route, health)
   try {
     begin(log.start, shownUrl)
     const subject = await startListener(route, log)
-    found({ check: 'apply', status: 'ok', sentence: 'the application answers a batch with 2xx, without a redirect' })
-    await runChecks(listenerChecks(route, subject), { subject, peer: null, secret, samples }, found)
+    if (subject.tellsPosition) await expectOneState(subject)
+    const unseen = node === null ? ' (if it or its health check calls the barrier, add --node-port)' : ''
+    found({ check: 'apply', status: 'ok', sentence: `the application acknowledges a batch${unseen}` })
+    const checks = [...(node === null ? [] : [node.check]), ...listenerChecks(route, subject)]
+    await runChecks(checks, { subject, peer: null, secret, allowsUnsigned, samples }, found)
   } catch (error) {
     found(failedStart('apply', error, route))
   } finally {
     route.close()
+    node?.close()
   }
 }
 
@@ -117,35 +124,35 @@ function failedStart(check: string, error: unknown, hooks: HookCaller): Checked 
 async function start(hooks: HookCaller, options: Options, found: (finding: Checked) => void): Promise<Subject | null> {
   let introduction: PositionReply
   try {
-    introduction = await hooks.describe()
+    introduction = await introduce(hooks, options)
   } catch (error) {
     found(failedStart('position', error, hooks))
     return null
   }
   const { position, machine } = introduction
-  refuseExistingData(hooks.url, position, options)
-  return new Subject(hooks, new SampleLog(position ?? 0, options.commands, machine?.version ?? null), introduction)
+  return new Subject(hooks, new SampleLog(position, options.commands, machine?.version ?? null), introduction)
 }
 
 /** Reads the position of the second application instance under test. Throws if its state must not be overwritten. */
 async function startPeer(hooks: HookCaller, subject: Subject, options: Options): Promise<PeerSubject> {
   try {
-    const introduction = await hooks.describe()
-    const { position } = introduction
-    refuseExistingData(hooks.url, position, options)
-    return { subject: new Subject(hooks, subject.log, introduction), position }
+    const introduction = await introduce(hooks, options)
+    return { subject: new Subject(hooks, subject.log, introduction), position: introduction.position }
   } catch (error) {
     if (error instanceof Failure) throw usageError(`Cannot use the second instance: ${error.message}`)
     throw error
   }
 }
 
-/** Throws a usage error if the application may hold data, unless --allow-reset is given. */
-function refuseExistingData(url: string, position: number | null, { allowReset }: Options): void {
-  if (position === 0 || allowReset) return
-  const why = position === null ? 'does not report its position, so it may hold data' : `is at position ${position}`
+/** Reads the position. Throws a usage error if the application may hold data, unless --allow-reset is given. */
+async function introduce(hooks: HookCaller, { allowReset }: Options): Promise<PositionReply> {
+  if (allowReset) return await hooks.describe()
+  // An empty batch needs --allow-reset too, because wrong hooks may save its `after` as their position.
+  const reply = await hooks.askPositionHook()
+  if (reply?.position === 0) return reply
+  const why = reply === null ? 'has no position hook, so it may hold data' : `is at position ${reply.position}`
   throw usageError(
-    `${url} ${why}. The checks overwrite the state of the application: start a new instance, or allow the loss of its data with --allow-reset${position === null ? '. If it is a listener, add --listener' : ''}`,
+    `${hooks.url} ${why}. The checks overwrite the state of the application: start a new instance, or allow the loss of its data with --allow-reset${reply === null ? '. If it is a listener, add --listener' : ''}`,
   )
 }
 

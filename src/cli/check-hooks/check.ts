@@ -10,14 +10,16 @@ export interface Examination {
   readonly peer: PeerSubject | null
   /** APP_SECRET, which signs the requests. Null: requests are not signed. */
   readonly secret: string | null
+  /** Whether the user has said with --no-secret that any program may call the application. */
+  readonly allowsUnsigned: boolean
   /** The commands that the user has given, as templates. */
   readonly samples: readonly string[]
 }
 
 export interface PeerSubject {
   readonly subject: Subject
-  /** Position of the instance at the start of the run. Null: it does not report its position. */
-  readonly position: number | null
+  /** Position of the instance at the start of the run. */
+  readonly position: number
 }
 
 export interface Check {

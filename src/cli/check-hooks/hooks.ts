@@ -6,13 +6,14 @@ import { Agent as HttpAgent, type IncomingMessage } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'
 import { messageOf } from '../../server/base/errors.ts'
 import type { HeaderValues } from '../../server/config/app-headers.ts'
-import { shownUrl } from '../../server/config/urls.ts'
+import { shownListenerUrl, shownUrl } from '../../server/config/urls.ts'
 import type { ApplyOutcome, RestoreOutcome } from '../../server/delivery/hooks.ts'
 import {
   descriptionIn,
   type HookAnswer,
   judgeApplyAnswer,
   judgeDigestAnswer,
+  judgeEmptyBatchAnswer,
   judgePositionAnswer,
   judgeRestoreAnswer,
   judgeSnapshotAnswer,
@@ -22,8 +23,8 @@ import { hiddenEnd } from '../../server/delivery/http/end-mark.ts'
 import { baseHeaders, encodingOf } from '../../server/delivery/http/response.ts'
 import { type Description, undescribed } from '../../server/delivery/release/machine.ts'
 import type { Entry } from '../../server/raft/entry.ts'
-import { sender } from './apply-body.ts'
-import { type ExchangeOptions, HookExchange } from './exchange.ts'
+import { applyBody, sender } from './apply-body.ts'
+import { type ExchangeOptions, type FullAnswer, HookExchange } from './exchange.ts'
 import { Failure } from './finding.ts'
 import { sign, signatureHeaders } from './signature.ts'
 
@@ -37,8 +38,8 @@ export interface HookCallerOptions {
 
 /** The answer to GET /position. */
 export interface PositionReply extends Description {
-  /** Index of the last command that the application has applied. Null if it has no position hook. */
-  readonly position: number | null
+  /** Index of the last command that the application has applied. */
+  readonly position: number
 }
 
 export interface DigestAnswer {
@@ -84,7 +85,7 @@ export class HookCaller {
   readonly #options: HookCallerOptions
   readonly #agent: HttpAgent | HttpsAgent
   readonly #censor: HookAnswer['censor']
-  #asked = 0
+  #lastMoment = 0
   #lastStatus: number | null = null
 
   /** No message quotes the path or the query of `secretUrl`. */
@@ -106,28 +107,32 @@ export class HookCaller {
     return this.#lastStatus === 401 && this.#options.secret === null
   }
 
-  /** Asks the application for its position. Null if it has no position hook. `apart` uses a new connection. */
-  async position({ apart = false } = {}): Promise<number | null> {
+  /** Asks the application for its position. `apart` uses a new connection. */
+  async position({ apart = false } = {}): Promise<number> {
     return (await this.describe({ apart })).position
   }
 
-  /**
-   * Calls GET /position, and returns the position and the application's self-description. `apart` uses a new
-   * connection.
-   */
+  /** Returns the position and the application's self-description. Hooks without GET /position get an empty batch. */
   async describe({ apart = false } = {}): Promise<PositionReply> {
-    const headers = this.signed(this.#freshId('position'), nothing)
-    const call = { method: 'GET', hook: '/position', headers, sizeBytes: null } as const
+    const reply = await this.askPositionHook({ apart })
+    if (reply !== null) return reply
+    const answer = await this.emptyBatch(1, '', { apart })
+    return { position: judged(() => judgeEmptyBatchAnswer(answer)), ...undescribed }
+  }
+
+  /** Calls GET /position. Null if the application has no such hook. */
+  async askPositionHook({ apart = false } = {}): Promise<PositionReply | null> {
+    const call = { method: 'GET', hook: '/position', headers: this.signedFor('position'), sizeBytes: null } as const
     const answer = await this.#ask(apart ? call : { ...call, agent: this.#agent }, nothing)
     const position = judged(() => judgePositionAnswer(answer))
-    return { position, ...(position === null ? undescribed : descriptionIn(answer)) }
+    return position === null ? null : { position, ...descriptionIn(answer) }
   }
 
   /**
    * Asks the application for the digest of its state. Uses a new connection, so that the request can overtake a batch.
    */
   async digest(): Promise<DigestAnswer> {
-    const headers = this.signed(this.#freshId('digest'), nothing)
+    const headers = this.signedFor('digest')
     const answer = await this.#ask({ method: 'GET', hook: '/digest', headers, sizeBytes: null }, nothing)
     return judged(() => judgeDigestAnswer(answer))
   }
@@ -143,9 +148,15 @@ export class HookCaller {
   }
 
   /** Posts `body` to /apply with the given headers instead of a valid signature. */
-  applyAs(headers: Headers, body: Buffer): Promise<HookAnswer> {
-    const call = { method: 'POST', hook: '/apply', headers: { ...json, ...headers }, agent: this.#agent } as const
-    return this.#ask({ ...call, sizeBytes: body.length }, body)
+  applyAs(headers: Headers, body: Buffer, { apart = false } = {}): Promise<FullAnswer> {
+    const call = { method: 'POST', hook: '/apply', headers: { ...json, ...headers }, sizeBytes: body.length } as const
+    return this.#ask(apart ? call : { ...call, agent: this.#agent }, body)
+  }
+
+  /** Posts a batch without commands, which asks for the position. Each of `fields` has a comma after it. */
+  emptyBatch(after: number, fields = '', { apart = false } = {}): Promise<FullAnswer> {
+    const body = applyBody(after, [], { extra: { batch: `"probe":true,${fields}`, command: '' } })
+    return this.applyAs(this.signedFor('probe', body), body, { apart })
   }
 
   /** Begins a request on a new connection. The caller writes the body. */
@@ -165,7 +176,7 @@ export class HookCaller {
   /** Requests a snapshot, and leaves its body for the caller to read. Null if the application has no snapshot hook. */
   async openSnapshot(): Promise<OpenedSnapshot | null> {
     const end = randomUUID()
-    const headers = { ...this.signed(this.#freshId('snapshot'), nothing), 'raft-end': end }
+    const headers = { ...this.signedFor('snapshot'), 'raft-end': end }
     const exchange = this.#begin({ method: 'POST', hook: '/snapshot', headers, sizeBytes: 0 })
     const response = await exchange.head()
     const isBounded = ['content-length', 'transfer-encoding', 'raft-end'].some((name) => name in response.headers)
@@ -215,24 +226,32 @@ export class HookCaller {
   /** Posts a signed change of leadership to the hook /leadership, and returns the answer. */
   leadership(change: unknown): Promise<HookAnswer> {
     const body = Buffer.from(JSON.stringify(change))
-    const headers = { ...json, ...this.signed(this.#freshId('leadership'), body) }
+    const headers = { ...json, ...this.signedFor('leadership', body) }
     const call = { method: 'POST', hook: '/leadership', headers, agent: this.#agent } as const
     return this.#ask({ ...call, sizeBytes: body.length }, body)
   }
 
+  /** Asks for a snapshot with the given headers, and returns the status of the answer. */
+  async snapshotAs(headers: Headers): Promise<number> {
+    return (await this.#ask({ method: 'POST', hook: '/snapshot', headers, sizeBytes: 0 }, nothing)).status
+  }
+
+  /** Calls the health check at `path` on the application's host, and ignores the answer. */
+  async health(path: string): Promise<void> {
+    const url = new URL(path, this.#options.url)
+    const call = { method: 'GET', hook: '', headers: this.signedFor('health'), sizeBytes: null } as const
+    await answerOf(this.#begin(call, { url, shownUrl: shownListenerUrl(url.href) }))
+  }
+
   /** Sends a request without a signature. */
-  async unsigned(
-    hook: 'snapshot' | 'restore' | 'leadership' | 'digest',
-    position: number,
-    body: Buffer,
-  ): Promise<HookAnswer> {
+  async unsigned(hook: 'restore' | 'leadership' | 'digest', position: number, body: Buffer): Promise<HookAnswer> {
     if (hook === 'digest')
       return await this.#ask({ method: 'GET', hook: '/digest', headers: {}, sizeBytes: null }, body)
     if (hook === 'restore') {
       const call = { method: 'PUT', hook: '/snapshot', headers: restoreHeaders(position, body.length) } as const
       return await this.#ask({ ...call, sizeBytes: body.length }, body)
     }
-    const call = { method: 'POST', hook: `/${hook}`, headers: hook === 'leadership' ? json : {} } as const
+    const call = { method: 'POST', hook: '/leadership', headers: json } as const
     return await this.#ask({ ...call, sizeBytes: body.length }, body)
   }
 
@@ -242,6 +261,12 @@ export class HookCaller {
     if (secret === null) return {}
     const seconds = Math.floor(Date.now() / 1000)
     return signatureHeaders(id, seconds, [sign(secret, { id, seconds, body })])
+  }
+
+  /** Signs a request that is never repeated. Its id names its hook, as that of a node does. */
+  signedFor(hook: string, body: Uint8Array = nothing): Headers {
+    this.#lastMoment = Math.max(Date.now(), this.#lastMoment + 1)
+    return this.signed(this.#id(`${hook}-${this.#lastMoment}`), body)
   }
 
   /** Id of a batch. It stays the same when the batch is sent again. */
@@ -263,25 +288,20 @@ export class HookCaller {
     return `${sender.cluster}-${sender.node}-${what}`
   }
 
-  /** Id of a request that is never repeated. */
-  #freshId(what: string): string {
-    return this.#id(`${what}-${Date.now()}-${++this.#asked}`)
-  }
-
   /** Starts an HTTP request to a hook. The caller writes the body. */
-  #begin({ hook, ...call }: Call): HookExchange {
+  #begin({ hook, ...call }: Call, target = this.target(hook)): HookExchange {
     const headers = { ...baseHeaders(this.#options.headers), ...call.headers }
     return new HookExchange({
       timeoutMs: this.#options.timeoutMs,
       ...call,
-      ...this.target(hook),
+      ...target,
       headers,
       censor: this.#censor,
     })
   }
 
   /** Sends a whole request to a hook and returns the answer. Remembers the answer's status for `lacksSecret`. */
-  async #ask(call: Call, body: Uint8Array): Promise<HookAnswer> {
+  async #ask(call: Call, body: Uint8Array): Promise<FullAnswer> {
     this.#lastStatus = null
     const exchange = this.#begin(call)
     await exchange.write(body)
@@ -320,7 +340,7 @@ function restoreHeaders(position: number, stateBytes: number): Headers {
 }
 
 /** Ends the request, and reads the whole answer. */
-async function answerOf(exchange: HookExchange): Promise<HookAnswer> {
+async function answerOf(exchange: HookExchange): Promise<FullAnswer> {
   return await exchange.answer(await exchange.head())
 }
 

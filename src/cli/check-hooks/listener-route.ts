@@ -27,14 +27,15 @@ export class ListenerRoute extends HookCaller {
     return outcome
   }
 
-  override async position(): Promise<number> {
-    return (await this.conflict()).position
+  override async position({ apart = false } = {}): Promise<number> {
+    return (await this.conflict({ apart })).position
   }
 
   /** A listener tells its position only in a 409, so this sends a command after a gap. */
-  async conflict(): Promise<NamedPosition> {
+  async conflict({ apart = false } = {}): Promise<NamedPosition> {
     const command = this.#log.afterGap()
-    const answer = await this.applyBody(applyBody(command.index - 1, [command]), [command])
+    const body = applyBody(command.index - 1, [command])
+    const answer = await this.applyAs(this.signed(this.applyId([command]), body), body, { apart })
     const outcome = this.judgeApply(answer, [command])
     if (outcome.type === 'elsewhere') return outcome
     const met = outcome.type === 'applied' ? 'The application accepted it' : outcome.reason

@@ -19,7 +19,7 @@ export class SampleLog {
   /** Position of the application at the start of the run. */
   readonly start: number
   /** JSON texts that are used in turn. `{n}` is replaced by the number of the command. */
-  readonly #templates: readonly string[]
+  readonly templates: readonly string[]
   readonly #version: number | null
   readonly #beganMs = Date.now()
   readonly #entries: Entry[] = []
@@ -31,7 +31,7 @@ export class SampleLog {
     this.#version = version
     this.start = start
     this.#nextIndex = start + 1
-    this.#templates = templates
+    this.templates = templates
   }
 
   /** Index of the last command, or `start` while there is none. */
@@ -109,7 +109,7 @@ export class SampleLog {
   }
 
   #nextCommand(): LoggedFields {
-    return this.numbered(this.#templates[this.#count % this.#templates.length] ?? 'null')
+    return this.numbered(this.templates[this.#count % this.templates.length] ?? 'null')
   }
 
   /** Gives a template the number of the next command. */

@@ -13,7 +13,10 @@ export interface CheckFlags {
   readonly command?: readonly string[]
   readonly commands?: string
   readonly peer?: string
-  readonly secret?: string
+  /** False with --no-secret. */
+  readonly secret?: string | false
+  readonly nodePort?: number
+  readonly health?: string
   readonly instance?: string
   readonly allowReset?: boolean
   readonly timeoutMs: string
@@ -29,6 +32,11 @@ export interface Options {
   /** URL of the hooks of a second instance. Null: there is none. */
   readonly peerUrl: string | null
   readonly secret: string | null
+  readonly allowsUnsigned: boolean
+  /** The port at which a listener calls its node. Null: the checks do not take the node's place. */
+  readonly nodePort: number | null
+  /** The path of APP_HEALTH. */
+  readonly health: string | null
   readonly headers: HeaderValues
   /** JSON texts. `{n}` is replaced by the number of the command. */
   readonly commands: readonly string[]
@@ -48,6 +56,10 @@ export async function readFlags(url: string, flags: CheckFlags, stdin: AsyncIter
     throw usageError(
       'Cannot compare two listeners, because they return no results: leave out --peer to check a listener, or --listener to check hooks',
     )
+  if (flags.nodePort !== undefined && (!isListener || flags.nodePort === 0))
+    throw usageError('Cannot use --node-port: add --listener, and give the port at which that listener calls its node')
+  if (flags.health !== undefined && (flags.nodePort === undefined || !/^\/(?![/\\])\S*$/.test(flags.health)))
+    throw usageError('Cannot use --health: give a path such as /healthz, together with --node-port')
   const target = isListener ? listenerUrl(url) : hooksUrl(url)
   const lines = flags.commands === undefined ? [] : await readInputLines(flags.commands, stdin)
   const own = [...(flags.command ?? []), ...lines.filter((line) => line.trim() !== '')]
@@ -62,7 +74,10 @@ export async function readFlags(url: string, flags: CheckFlags, stdin: AsyncIter
     shownUrl: isListener ? shownListenerUrl(target) : shownUrl(target),
     isListener,
     peerUrl: flags.peer === undefined ? null : hooksUrl(flags.peer),
-    secret: secrets === undefined ? null : firstSecret(secrets),
+    secret: secrets === undefined || secrets === false ? null : firstSecret(secrets),
+    allowsUnsigned: secrets === false,
+    nodePort: flags.nodePort ?? null,
+    health: flags.health ?? null,
     headers: findAppHeaders(flags.instance),
     commands: own.length === 0 ? [neutralCommand] : own,
     samples: own,

@@ -9,12 +9,12 @@ import type { Description } from '../../server/delivery/release/machine.ts'
 import type { Entry } from '../../server/raft/entry.ts'
 import { type ApplyBodyOptions, applyBody } from './apply-body.ts'
 import { clipped, Failure, Skip } from './finding.ts'
-import type { FetchedSnapshot, HookCaller, OpenedSnapshot, PositionReply } from './hooks.ts'
+import type { FetchedSnapshot, HookCaller, OpenedSnapshot } from './hooks.ts'
 import type { SampleLog } from './log.ts'
 
 /** The state of an application as far as its hooks show it. */
 export interface State {
-  /** Index of the last applied command. Null if the application does not report it. */
+  /** Index of the last applied command. Null for a listener that saves none. */
   readonly position: number | null
   /** Digest of the snapshot. Null: there are no snapshots, or two snapshots of the same state differ. */
   readonly digest: string | null
@@ -27,6 +27,7 @@ const batchCommands = 1000
 export class Subject {
   readonly hooks: HookCaller
   readonly log: SampleLog
+  /** False only for a listener that saves no position. */
   readonly tellsPosition: boolean
   /** The application's self-description, from its first answer to GET /position. */
   readonly description: Description
@@ -40,7 +41,7 @@ export class Subject {
   #snapshotsAreRepeatable: boolean | null = null
   #bytesShowState: boolean | null = null
 
-  constructor(hooks: HookCaller, log: SampleLog, { position, ...description }: PositionReply) {
+  constructor(hooks: HookCaller, log: SampleLog, { position, ...description }: Description & Pick<State, 'position'>) {
     this.hooks = hooks
     this.log = log
     this.tellsPosition = position !== null

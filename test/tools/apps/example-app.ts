@@ -33,6 +33,7 @@ export class ExampleApp {
   state = { count: 0, digest: '' }
   readonly secret: string | null
   readonly #server: Server
+  readonly #snapshotIds = new Set<string>()
 
   constructor(secret: string | null = null) {
     this.secret = secret
@@ -66,7 +67,8 @@ export class ExampleApp {
     } else if (isRestore && this.isShort(headers, body)) {
       send(response, { status: 400 })
     } else if (hook === 'POST /raft/snapshot') {
-      await this.sendSnapshot(response)
+      if (this.secret === null || this.opensSnapshot(String(headers['webhook-id']))) await this.sendSnapshot(response)
+      else send(response, { status: 401 })
     } else {
       send(response, this.answer(hook, body, Number(headers['raft-position'])))
     }
@@ -144,6 +146,10 @@ export class ExampleApp {
     const key = Buffer.from(String(this.secret).replace('whsec_', ''), 'base64')
     const wanted = createHmac('sha256', key).update(`${id}.${moment}.`).update(content).digest()
     return isRecent && this.candidates(String(signatures)).some((given) => isEqual(wanted, given))
+  }
+
+  opensSnapshot(id: string): boolean {
+    return /-snapshot-\d+$/.test(id) && this.#snapshotIds.size < this.#snapshotIds.add(id).size
   }
 
   isRecent(ageSeconds: number): boolean {

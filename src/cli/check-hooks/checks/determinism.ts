@@ -40,16 +40,15 @@ export const determinism: readonly Check[] = [
 export const exactResults: readonly Check[] = [
   {
     name: 'deterministic',
-    claim: 'an application that says it is deterministic gives each command the same result, character for character',
+    claim: 'the application gives each command the same result, character for character',
     async run({ subject, peer }) {
-      if (subject.description.machine?.deterministic !== true)
-        throw new Skip('"machine" does not say "deterministic": an instance whose results differ keeps serving clients')
       const ofPeer = peer?.subject.results ?? new Map<number, string>()
       if (!subject.restoresWell && ofPeer.size === 0)
         throw new Skip('this check needs a working restore hook, or a second instance with --peer')
       for (const [index, text] of ofPeer) expectSameText(subject, index, text, 'On the second instance')
       if (subject.restoresWell) await replay(subject)
-      return undefined
+      if (subject.description.machine?.deterministic === true) return undefined
+      return '"machine" does not say "deterministic", so an instance whose results differ keeps serving clients'
     },
   },
 ]
@@ -68,14 +67,23 @@ async function replay(subject: Subject): Promise<void> {
 function expectSameText(subject: Subject, index: number, text: string, where: string): void {
   const first = subject.results.get(index)
   if (first === undefined || first === text) return
-  throw new Failure(
-    `${where}, command ${index} returns ${clippedText(text)}, but it returned ${clippedText(first)} the first time. The sidecar would stop this instance or set it aside: write equal results as equal text, ${why}`,
+  const met = `${where}, command ${index} returns ${clippedText(text)}, but it returned ${clippedText(first)} the first time`
+  const remedy = `write equal results as equal text, ${why}`
+  if (subject.description.machine?.deterministic === true)
+    throw new Failure(`${met}. The sidecar would stop this instance or set it aside: ${remedy}`)
+  throw new Skip(
+    `${met}. Hooks that are declared deterministic, as our libraries do by default, would be stopped: ${remedy}`,
   )
 }
 
 /** Brings both instances to the same state: both are new, or the second restores a snapshot of the first. */
 async function begin(subject: Subject, { subject: other, position }: PeerSubject): Promise<void> {
-  if (position === null || position === subject.log.start) return
+  const now = await other.hooks.position()
+  if (now !== position)
+    throw new Failure(
+      `The second instance went from position ${position} to ${now} without a command, so the instances share a database, and a node stops delivery: change to a listener, or give each instance its own database`,
+    )
+  if (position === subject.log.start) return
   const snapshot = await subject.hooks.snapshot()
   const outcome =
     snapshot === null ? null : await other.hooks.restore(snapshot, subject.log.versionAt(snapshot.position))
@@ -87,7 +95,7 @@ async function begin(subject: Subject, { subject: other, position }: PeerSubject
 
 /** Sends the second instance the same commands in different batches. */
 async function compareResults(subject: Subject, other: Subject): Promise<void> {
-  const held = (await other.position()) ?? other.log.start
+  const held = await other.hooks.position()
   const log = subject.log.after(held)
   for (let from = 0, size = 1; from < log.length; from += size, size = Math.min(size * 2, 1000)) {
     const batch = log.slice(from, from + size)

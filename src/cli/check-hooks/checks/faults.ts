@@ -2,7 +2,7 @@
 // last byte, or nothing.
 
 import type { Check } from '../check.ts'
-import { Failure, Skip } from '../finding.ts'
+import { Failure } from '../finding.ts'
 import { expectOnce, snapshotBefore } from '../once.ts'
 import { difference, first, last, range, type Subject } from '../subject.ts'
 
@@ -18,7 +18,7 @@ export const faults: readonly Check[] = [
       const exchange = subject.hooks.beginApply(body, batch)
       try {
         await exchange.write(body.subarray(0, body.length / 2))
-        const meanwhile = subject.tellsPosition ? await positionBeside(subject) : null
+        const meanwhile = await positionBeside(subject)
         if (meanwhile !== before) {
           throw new Failure(
             `The position went from ${before} to ${meanwhile} when only half of the batch ${range(batch)} had arrived: apply a batch after the whole request has arrived`,
@@ -29,9 +29,7 @@ export const faults: readonly Check[] = [
       } finally {
         await exchange.cut()
       }
-      return subject.tellsPosition
-        ? undefined
-        : 'without a position hook, the check shows only that the batch is accepted'
+      return undefined
     },
   },
   {
@@ -80,9 +78,6 @@ export const faults: readonly Check[] = [
           `The batch ${range(batch)} was sent again because its answer was lost: ${outcome.type === 'rejected' ? 'the application rejects it' : outcome.reason}`,
         )
       }
-      if (!subject.tellsPosition) {
-        throw new Skip('without a position hook, repeated commands take effect again')
-      }
       await subject.expectPosition(last(batch).index, `After the batch ${range(batch)} was sent twice`)
       await expectOnce(subject, earlier, `The batch ${range(batch)} was sent again because its answer was lost`)
       return undefined
@@ -90,7 +85,7 @@ export const faults: readonly Check[] = [
   },
 ]
 
-async function positionBeside(subject: Subject): Promise<number | null> {
+async function positionBeside(subject: Subject): Promise<number> {
   try {
     return await subject.hooks.position({ apart: true })
   } catch (error) {

@@ -6,6 +6,7 @@ import type { Check } from '../check.ts'
 import { Failure, Skip } from '../finding.ts'
 import type { ListenerRoute } from '../listener-route.ts'
 import { last, range, type Subject } from '../subject.ts'
+import { largeInteger } from './large-integer.ts'
 import { deliverTwice, overlap } from './overlap.ts'
 import { probe } from './probe.ts'
 import { replay } from './replay.ts'
@@ -25,9 +26,10 @@ export function listenerChecks(route: ListenerRoute, { tellsPosition }: Subject)
     ...ofHooks('attributes', 'unknown-fields', 'bytes', 'any-json', 'signature', 'signature-rotation'),
     largeBatch(2),
     missed,
+    largeInteger,
     // These come last, because a listener may accept nothing after them.
-    largeIndex,
     probe,
+    largeIndex,
   ]
 }
 

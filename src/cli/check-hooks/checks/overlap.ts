@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { ApplyOutcome } from '../../../server/delivery/hooks.ts'
 import type { Entry } from '../../../server/raft/entry.ts'
 import type { Check } from '../check.ts'
-import { Failure, Skip } from '../finding.ts'
+import { Failure } from '../finding.ts'
 import { expectOnce, snapshotBefore } from '../once.ts'
 import { range, type Subject } from '../subject.ts'
 
@@ -17,7 +17,6 @@ export const overlap: Check = {
   name: 'overlap',
   claim: 'a batch that arrives twice at the same time takes effect once',
   async run({ subject }) {
-    if (!subject.tellsPosition) throw new Skip('without a position hook, repeated commands take effect again')
     const earlier = await snapshotBefore(subject)
     for (let attempt = 0; attempt < attempts; attempt++) {
       const batch = subject.log.append(batchCommands)

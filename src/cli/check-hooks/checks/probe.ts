@@ -1,37 +1,71 @@
-// Says whether APP_WEBHOOK_PROBE is safe for a listener. A node sends probes only with that setting, so a listener that
-// refuses one or crashes is still correct, and this check never fails.
+// A probe is a batch without commands. Any listener can get one, as after a restore, so each must survive it. One that
+// answers 409 with its position, or sends `raft-probe: true`, keeps getting probes.
 
-import { applyBody } from '../apply-body.ts'
 import type { Check } from '../check.ts'
 import { Failure, Skip } from '../finding.ts'
 import type { Subject } from '../subject.ts'
 
 export const probe: Check = {
   name: 'probe',
-  claim: 'the application answers a probe, so APP_WEBHOOK_PROBE=true is safe',
+  claim: 'the application answers a probe',
+  // A listener that has crashed fails every later check.
+  isFundamental: true,
   async run({ subject }) {
+    const { log, tellsPosition } = subject
+    const remedy = `Answer a batch without commands with ${tellsPosition ? '409 and the position' : '2xx and the header raft-probe: true'}, and save nothing`
+    await subject.take(log.append(1)).catch((error: unknown) => {
+      throw error instanceof Failure ? new Skip(`the application no longer accepts commands: ${error.message}`) : error
+    })
     try {
-      await sendProbe(subject, '"probe":true,')
-      await sendProbe(subject, '"probe":true,"missed":true,')
-      // An application may answer first, and then crash or save the probe's `after`.
-      await subject.take(subject.log.append(1))
+      // A probe's `after` is no command's index. It can be below the position, or above it.
+      log.leaveOut(1)
+      const first = await sendProbe(subject, 1, '')
+      const second = await sendProbe(subject, log.lastIndex + 1, '"missed":true,')
+      await expectSurvived(subject)
+      const refusal = first.refusal ?? second.refusal
+      if (refusal !== undefined) throw new Skip(`the application survives a probe, but ${refusal}. ${remedy}`)
+      return first.isUnderstood ? undefined : 'without the header raft-probe: true, only a command closes a gap'
     } catch (error) {
-      if (!(error instanceof Failure)) throw error
-      const wanted = subject.tellsPosition ? '409 and the position' : '2xx'
-      throw new Skip(
-        `APP_WEBHOOK_PROBE=true is not safe, so leave it out. ${error.message}. To use it, answer a batch without commands with ${wanted}, and save nothing`,
-      )
+      throw error instanceof Failure ? new Failure(`${error.message}. ${remedy}`, { cause: error }) : error
     }
-    return undefined
   },
 }
 
-async function sendProbe({ hooks, log, tellsPosition }: Subject, fields: string): Promise<void> {
-  const body = applyBody(Number.MAX_SAFE_INTEGER, [], { extra: { batch: fields, command: '' } })
-  const outcome = hooks.judgeApply(await hooks.applyBody(body, []), [])
-  if (outcome.type === 'applied') {
-    if (tellsPosition) throw new Failure('A probe got a 2xx, which tells a node that the listener saves no position')
-  } else if (outcome.type !== 'elsewhere') throw new Failure(outcome.reason)
-  else if (outcome.position !== log.lastIndex)
+interface ProbeAnswer {
+  /** Whether a node takes the answer as the listener's word. */
+  readonly isUnderstood: boolean
+  /** Why a node learns nothing from a listener that has something to tell, or that fails. */
+  readonly refusal?: string
+}
+
+/** Throws Failure if the answer would mislead a node. */
+async function sendProbe({ hooks, log, tellsPosition }: Subject, after: number, fields: string): Promise<ProbeAnswer> {
+  // The next batch shows whether a missing answer was a crash.
+  const answer = await hooks.emptyBatch(after, fields).catch((error: unknown) => {
+    if (error instanceof Failure) return error
+    throw error
+  })
+  if (answer instanceof Failure) return { isUnderstood: false, refusal: `does not answer it: ${answer.message}` }
+  const outcome = hooks.judgeApply(answer, [])
+  if (outcome.type === 'elsewhere') {
+    if (outcome.position === log.lastIndex) return { isUnderstood: true }
     throw new Failure(`A probe got a 409 with position ${outcome.position} instead of ${log.lastIndex}`)
+  }
+  if (outcome.type !== 'applied') return { isUnderstood: false, refusal: `refuses it: ${outcome.reason}` }
+  const isUnderstood = answer.headers['raft-probe'] === 'true'
+  if (!tellsPosition) return { isUnderstood }
+  if (isUnderstood)
+    throw new Failure('A probe got a 2xx with raft-probe: true, which tells a node that the listener saves no position')
+  return { isUnderstood, refusal: 'answers it with 2xx, so a node does not notice an old database' }
+}
+
+/** An application may answer first, and then crash or save the probe's `after`. */
+async function expectSurvived(subject: Subject): Promise<void> {
+  try {
+    await subject.expectPosition(subject.log.lastIndex, 'Then')
+    await subject.take(subject.log.append(1))
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error
+    throw new Failure(`The application does not survive a probe. ${error.message}`, { cause: error })
+  }
 }

@@ -4,12 +4,9 @@
 import type { Entry } from '../../../server/raft/entry.ts'
 import { applyBody } from '../apply-body.ts'
 import type { Check } from '../check.ts'
-import { clipped, Failure, Skip } from '../finding.ts'
+import { clipped, Failure } from '../finding.ts'
 import { expectOnce, snapshotBefore } from '../once.ts'
 import { difference, first, last, range, type State, type Subject } from '../subject.ts'
-
-const atLeastOnce =
-  'there is no position hook, so repeated commands take effect again: store the index of the last command with the data, and offer the position hook'
 
 export const replay: readonly Check[] = [
   {
@@ -49,12 +46,10 @@ export const replay: readonly Check[] = [
       const what = `Commands ${range(batch)} with "after": ${last(missing).index} were sent to an application at position ${here}`
       const remedy = `answer 409 {"position":${here}} when "after" is more than the position, and apply nothing`
       if (outcome.type === 'applied') {
-        if (!subject.tellsPosition)
-          throw new Skip(`${atLeastOnce}. Without a position, the application does not notice missing commands`)
         throw new Failure(`${what}: it applied them, and will never get ${range(missing)}. Instead, ${remedy}`)
       }
       if (outcome.type !== 'elsewhere') throw new Failure(`${what}: ${told(outcome)}. Instead, ${remedy}`)
-      if (subject.tellsPosition && outcome.position !== here) {
+      if (outcome.position !== here) {
         throw new Failure(`${what}: it answered 409 with position ${outcome.position}. Instead, ${remedy}`)
       }
       expectSame(before, await subject.state(), `${what}: it answered 409, but`)
@@ -95,18 +90,14 @@ async function expectUntouched(subject: Subject, before: State, batch: readonly 
   if (outcome.type !== 'applied' && outcome.type !== 'elsewhere') {
     throw new Failure(`${what}: ${told(outcome)}. Instead, ${remedy}`)
   }
-  if (subject.tellsPosition && outcome.type === 'elsewhere' && outcome.position !== here) {
+  if (outcome.type === 'elsewhere' && outcome.position !== here) {
     throw new Failure(
       `${what}: the application answered 409 with position ${outcome.position}, but its position was ${here}`,
     )
   }
-  const after = await subject.state()
-  if (!subject.tellsPosition && outcome.type === 'applied' && (after.digest === null || difference(before, after))) {
-    throw new Skip(atLeastOnce)
-  }
   expectSame(
     before,
-    after,
+    await subject.state(),
     `${what}: the application answered ${outcome.type === 'applied' ? 'success' : '409'}, but`,
     remedy,
   )
@@ -122,7 +113,6 @@ async function overlap(subject: Subject, before: State, held: readonly Entry[]):
     expectSame(before, await subject.state(), `${what}: it answered 409, but`)
     await subject.take(fresh)
   } else if (outcome.type === 'applied') {
-    if (!subject.tellsPosition) throw new Skip(atLeastOnce)
     await subject.expectPosition(last(fresh).index, `${what}: it applied them. Then`)
     await expectOnce(subject, earlier, what)
   } else {

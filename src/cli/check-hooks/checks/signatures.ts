@@ -7,7 +7,7 @@ import { Failure, Skip } from '../finding.ts'
 import { sign, signatureHeaders } from '../signature.ts'
 import { difference, type Subject } from '../subject.ts'
 
-const unsignedRun = 'the requests were not signed: if the node has a secret, set APP_SECRET or give --secret'
+const unsignedRun = 'the requests were not signed'
 const otherSecret = `whsec_${Buffer.from('a secret of another sidecar').toString('base64')}`
 /** The libraries of Standard Webhooks accept signatures that are up to five minutes old. */
 const toleranceSeconds = 300
@@ -16,8 +16,12 @@ export const signatures: readonly Check[] = [
   {
     name: 'signature',
     claim: 'the application refuses a batch without a valid and recent signature',
-    async run({ subject, secret }) {
-      if (secret === null) throw new Skip(unsignedRun)
+    async run({ subject, secret, allowsUnsigned }) {
+      if (allowsUnsigned) throw new Skip(unsignedRun)
+      if (secret === null)
+        throw new Failure(
+          'The application accepts unsigned requests, so any program can send it commands: give APP_SECRET to the nodes, then to the application, and to this check. If you want no secret, add --no-secret',
+        )
       const batch = subject.log.append(2)
       const body = subject.bodyOf(batch)
       const before = await subject.state()
@@ -54,7 +58,7 @@ export const signatures: readonly Check[] = [
       const before = await subject.state()
       const snapshot = await subject.hooks.snapshot()
       if (snapshot !== null) {
-        expectRefused((await subject.hooks.unsigned('snapshot', 0, Buffer.alloc(0))).status, 'POST /snapshot unsigned')
+        expectRefused(await subject.hooks.snapshotAs({}), 'POST /snapshot unsigned')
         const { status } = await subject.hooks.unsigned('restore', snapshot.position, snapshot.body)
         if (!isNotOffered(status)) expectRefused(status, 'PUT /snapshot unsigned')
       }
@@ -66,6 +70,26 @@ export const signatures: readonly Check[] = [
       const changed = difference(before, await subject.state())
       if (changed !== null) throw new Failure(`The application answered 401 to unsigned requests, but ${changed}`)
       return undefined
+    },
+  },
+  {
+    name: 'signature-scope',
+    claim: 'the signature of another hook does not read the state',
+    async run({ subject, secret }) {
+      if (secret === null) throw new Skip(unsignedRun)
+      const { hooks } = subject
+      await subject.snapshot()
+      // Both requests have no body, so only the id tells their signatures apart. Proxies often log such headers.
+      const status = await hooks.snapshotAs(hooks.signedFor('position'))
+      if (status !== 401)
+        throw new Failure(
+          `POST /snapshot with the headers of GET /position was answered ${status}, so a logged request can read the state: answer 401 unless webhook-id ends with "-snapshot-" and digits. Our newest libraries do that`,
+        )
+      const headers = hooks.signedFor('snapshot')
+      await hooks.snapshotAs(headers)
+      // Hooks in many processes would need a table of ids, so this is no failure.
+      if ((await hooks.snapshotAs(headers)) === 401) return undefined
+      return 'a logged request for a snapshot can be repeated for five minutes: accept its webhook-id only once'
     },
   },
 ]

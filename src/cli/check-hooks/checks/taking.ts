@@ -4,17 +4,18 @@ import { maxJsonDepth } from '../../../server/json/json.ts'
 import type { Entry } from '../../../server/raft/entry.ts'
 import { unknownFields } from '../apply-body.ts'
 import type { Check } from '../check.ts'
-import { clipped, Failure, Skip } from '../finding.ts'
+import { clipped, Failure } from '../finding.ts'
 import type { LoggedFields } from '../log.ts'
 import { withOddTexts } from '../odd-texts.ts'
 import { last, type Subject } from '../subject.ts'
+import { expectOneState } from './processes.ts'
 
 const largestBatch = 1000
 /**
  * Most sample commands that the checks send again with unusual strings in them. Each string of a sample costs several
  * requests, and the user may give thousands of samples.
  */
-const maxVariedSamples = 50
+export const maxVariedSamples = 50
 
 /**
  * Commands that no application expects. The sidecar delivers every committed command, so a client can cause these by
@@ -49,6 +50,7 @@ export const taking: readonly Check[] = [
         throw new Failure(`${outcome.reason}; if the application expects a signature, give its secret with --secret`)
       }
       const results = subject.resultsOf(outcome, batch)
+      await expectOneState(subject)
       return results.every((result) => result === null)
         ? 'all results are null, so a client learns only that its command was applied'
         : undefined
@@ -58,11 +60,6 @@ export const taking: readonly Check[] = [
     name: 'position',
     claim: 'the position is the index of the last command, even if indexes are missing before it',
     async run({ subject }) {
-      if (!subject.tellsPosition) {
-        throw new Skip(
-          'there is no position hook: the sidecar uses the position that it has saved, so commands can take effect twice after a crash',
-        )
-      }
       await subject.expectPosition(subject.log.lastIndex, 'After the first commands')
       const [command] = subject.log.append(1)
       subject.log.leaveOut(3)
@@ -159,7 +156,7 @@ function* oddCommands({ log }: Subject, samples: readonly string[]): Iterable<Fo
  * Sends unexpected commands one by one, and throws Failure if the application fails on a command. A rejection with 422
  * passes the check, but the function returns a remark, because real delivery would stop at that command.
  */
-async function takeForeign(subject: Subject, commands: Iterable<Foreign>): Promise<string | undefined> {
+export async function takeForeign(subject: Subject, commands: Iterable<Foreign>): Promise<string | undefined> {
   const refused: string[] = []
   for (const { what, remedy = remedies[subject.hooks.kind], ...fields } of commands) {
     const batch = [subject.log.appendOne(fields)]

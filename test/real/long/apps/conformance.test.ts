@@ -39,7 +39,7 @@ async function examine(t: TestContext, apps: readonly ExampleApp[], ...options: 
   t.after(() => Promise.all(apps.map((app) => app.close())))
   const [url = '', peerUrl] = urls
   const peer = peerUrl === undefined ? [] : ['--peer', peerUrl]
-  const signed = apps[0]?.secret === null ? [] : ['--secret', secret]
+  const signed = apps[0]?.secret === null ? ['--no-secret'] : ['--secret', secret]
   return await run([url, ...peer, ...signed, '--json', ...options])
 }
 
@@ -96,6 +96,39 @@ class RacingApp extends ExampleApp {
     send(response, this.apply(batch))
   }
 }
+
+/** It has only /apply, and names its position in a 409. */
+class ApplyOnlyApp extends ExampleApp {
+  override answer(hook: string, body: Buffer, raftPosition: number): Answer {
+    return hook === 'POST /raft/apply' ? super.answer(hook, body, raftPosition) : { status: 404 }
+  }
+  override apply(batch: DeliveredBatch | null): Answer {
+    return batch && this.refuses(batch.after) ? { status: 409, body: { position: this.position } } : super.apply(batch)
+  }
+  refuses(after: number): boolean {
+    return after !== this.position
+  }
+  override async sendSnapshot(response: ServerResponse): Promise<void> {
+    send(response, { status: 501 })
+  }
+}
+
+/** It keeps the text of the last `payload` of 19 digits in its state. `read` and `readBack` parse such a text. */
+function integerApp({ read = String, readBack = String }: Record<string, (digits: string) => string>): ExampleApp {
+  return new (class extends ExampleApp {
+    override answer(hook: string, body: Buffer, raftPosition: number): Answer {
+      const [, digits] = /"payload":(\d{19})/.exec(String(body)) ?? []
+      const id = digits && read(digits)
+      const answer = super.answer(hook, body, raftPosition)
+      if (id) Object.assign(this.state, { id })
+      return answer
+    }
+    override restore(body: Buffer, raftPosition: number): void {
+      super.restore(Buffer.from(String(body).replace(/(?<="id":")\d+/, (digits) => readBack(digits))), raftPosition)
+    }
+  })()
+}
+const asFloat = (digits: string) => String(Number(digits))
 
 /** Applications with one fault each, which fails one check. */
 const wrong: Readonly<Record<string, readonly [check: string, sentence: RegExp, apps: () => readonly ExampleApp[]]>> = {
@@ -833,6 +866,44 @@ const wrong: Readonly<Record<string, readonly [check: string, sentence: RegExp, 
       })(secret),
     ],
   ],
+  'gives a snapshot for the signature of another hook': [
+    'signature-scope',
+    /^POST \/snapshot with the headers of GET \/position was answered 200, .* unless webhook-id ends with/,
+    () => [Object.assign(new ExampleApp(secret), { opensSnapshot: () => true })],
+  ],
+  'adds a bigint to a number': [
+    'large-integer',
+    /^The application does not accept an integer of 64 bits such as .*Cannot mix BigInt.* Keep its digits/,
+    () => [integerApp({ read: (digits) => String(1 + BigInt(digits)) })],
+  ],
+  'rounds an integer of a command': [
+    'large-integer',
+    /^The application has rounded 1234567890123456891 to 1234567890123456800 in .* two ids can become one/,
+    () => [integerApp({ read: asFloat })],
+  ],
+  'rounds an integer of a snapshot': [
+    'large-integer',
+    /^A restore has rounded 1234567890123456891 to 1234567890123456800/,
+    () => [integerApp({ readBack: asFloat })],
+  ],
+  'shares its database with the other instance': [
+    'determinism',
+    /^The second instance went from position 0 to \d+ without a command, .* change to a listener/,
+    () => {
+      const one = new ExampleApp()
+      return [one, Object.assign(new ExampleApp(), { handle: one.handle.bind(one) })]
+    },
+  ],
+  'has a state in each of two processes behind one port': [
+    'apply',
+    /^The application reports position 3 on one connection and 0 on another, .* from one process$/,
+    () => {
+      const [workers, sockets] = [[new ExampleApp(), new ExampleApp()], new Set<unknown>()]
+      const handle = (request: IncomingMessage, response: ServerResponse) =>
+        workers[[...sockets.add(request.socket)].indexOf(request.socket) % 2].handle(request, response)
+      return [Object.assign(new ExampleApp(), { handle })]
+    },
+  ],
   'answers 500 to leadership events': [
     'leadership',
     /^The application answered 500 to .*"event":"changed".*: answer 204, or 404 if it does not need the hook$/,
@@ -880,7 +951,31 @@ describe('conformance', () => {
 
   it('accepts results that differ only as texts, if the application does not say that it is deterministic', async (t) => {
     const app = Object.assign(new ReorderingApp(), { machine: { version: 2, deterministic: null } })
-    assert.equal((await examine(t, [app])).exitCode, 0)
+    const { exitCode, findings } = await examine(t, [app])
+    assert.match(sentences(findings, 'skipped').deterministic ?? '', /as our libraries do by default, would be stopped/)
+    assert.equal(exitCode, 0)
+  })
+
+  it('fails an application that accepts unsigned requests, if no option is given', async (t) => {
+    const app = new ExampleApp()
+    t.after(() => app.close())
+    const { signature = '', ...others } = sentences((await run([await app.listen(), '--json'])).findings, 'failed')
+    assert.match(signature, /^The application accepts unsigned requests, .* give APP_SECRET to the nodes/)
+    assert.deepEqual(others, {})
+  })
+
+  it('tells only an application that accepts the id of a snapshot twice to accept it once', async (t) => {
+    const forgetful = Object.assign(new ExampleApp(secret), { opensSnapshot: (id: string) => id.includes('snapshot') })
+    const scopeOf = async (app: ExampleApp) => sentences((await examine(t, [app])).findings, 'ok')['signature-scope']
+    assert.match(await scopeOf(forgetful), /accept its webhook-id only once/)
+    assert.doesNotMatch(await scopeOf(new ExampleApp(secret)), /only once/)
+  })
+
+  it('passes an application that keeps the digits of an integer, and leaves floats and texts as they are', async (t) => {
+    assert.equal((await examine(t, [integerApp({})])).exitCode, 0)
+    const command = '{"payload":{n}.5,"small":-1e-{n},"text":"number {n} \\"7"}'
+    const { findings } = await examine(t, [integerApp({ read: asFloat })], '--command', command)
+    assert.match(sentences(findings, 'ok')['large-integer'] ?? '', /no command has an integer/)
   })
 
   /** Hooks that were correct for release 0.9 must not fail, so these checks only warn. */
@@ -940,35 +1035,29 @@ describe('conformance', () => {
 })
 
 describe('conformance explains the consequences', () => {
-  const applyOnly = () =>
-    new (class extends ExampleApp {
-      override answer(hook: string, body: Buffer, raftPosition: number): Answer {
-        return hook === 'POST /raft/apply' ? super.answer(hook, body, raftPosition) : { status: 404 }
-      }
-      override take(command: DeliveredCommand): unknown {
-        return this.decide(command)
-      }
-      override apply(batch: DeliveredBatch | null): Answer {
-        return super.apply(batch === null ? null : { ...batch, after: 0 })
-      }
-      override async sendSnapshot(response: ServerResponse): Promise<void> {
-        send(response, { status: 501 })
-      }
-    })()
-
-  it('of an application with only the apply hook: delivery at least once, and no compaction', async (t) => {
-    const { exitCode, findings } = await examine(t, [applyOnly()], '--allow-reset')
+  it('of an application with only the apply hook: no compaction', async (t) => {
+    const { exitCode, findings } = await examine(t, [new ApplyOnlyApp()], '--allow-reset')
     assert.deepEqual(sentences(findings, 'failed'), {})
+    for (const check of ['position', 'repeat', 'gap', 'overlap']) assert.ok(check in sentences(findings, 'ok'), check)
     const skipped = sentences(findings, 'skipped')
-    assert.match(skipped.position ?? '', /^there is no position hook: .* twice after a crash$/)
-    assert.match(skipped.repeat ?? '', /^there is no position hook, so repeated commands take effect again/)
-    assert.match(skipped.gap ?? '', /does not notice missing commands$/)
     assert.match(skipped.snapshot ?? '', /^there is no snapshot hook: the log is never compacted/)
     assert.match(skipped.leadership ?? '', /^there is no leadership hook: .*GET \/v1\/leader/)
     assert.match(skipped.determinism ?? '', /^there is no second instance/)
-    assert.match(skipped.signature ?? '', /--secret/)
     assert.equal(exitCode, 0)
   })
+
+  const withoutPosition: Record<string, readonly [check: string, Partial<ApplyOnlyApp>]> = {
+    'answers 204 to every batch': ['position', { apply: () => ({ status: 204 }) }],
+    'answers 409 only to a batch after a gap': ['apply', { refuses: () => false }],
+  }
+  for (const [what, [check, fault]] of Object.entries(withoutPosition)) {
+    it(`of an application without a position hook that ${what}: it needs that hook`, async (t) => {
+      const { findings } = await examine(t, [Object.assign(new ApplyOnlyApp(), fault)], '--allow-reset')
+      const failed = sentences(findings, 'failed')
+      assert.deepEqual(Object.keys(failed), [check])
+      assert.match(failed[check] ?? '', /to an empty batch, and has no position hook: add GET \/position/)
+    })
+  }
 
   it('of a snapshot that cannot be restored', async (t) => {
     const app = new (class extends ExampleApp {
@@ -1042,10 +1131,10 @@ describe('conformance explains the consequences', () => {
     )
   })
 
-  it('of a second instance that does not report its position', async (t) => {
-    const ahead = applyOnly()
+  it('of a second instance without a position hook', async (t) => {
+    const ahead = new ApplyOnlyApp()
     const { complaint, exitCode } = await examine(t, [new ExampleApp(), ahead])
-    assert.match(complaint, /does not report its position, so it may hold data/)
+    assert.match(complaint, /has no position hook, so it may hold data/)
     assert.equal(exitCode, 2)
   })
 
@@ -1214,7 +1303,7 @@ describe('the command line of conformance', () => {
   it('runs as `npm run conformance` without a terminal, and exits with 64 when the application holds data', async (t) => {
     const app = new ExampleApp()
     t.after(() => app.close())
-    const args = ['run', '--silent', 'conformance', '--', await app.listen(), '--json']
+    const args = ['run', '--silent', 'conformance', '--', await app.listen(), '--no-secret', '--json']
     assert.equal(JSON.parse((await promisify(execFile)('npm', args)).stdout).ok, true)
     await assert.rejects(promisify(execFile)('npm', args), { code: 64 })
   })
@@ -1231,7 +1320,7 @@ describe('the command line of conformance', () => {
       /is at position 41\. .* start a new instance, or allow the loss of its data with --allow-reset/,
     )
     assert.deepEqual(app.state, { count: 0, digest: '' })
-    const allowed = await run([url, '--allow-reset', '--json'])
+    const allowed = await run([url, '--allow-reset', '--no-secret', '--json'])
     assert.equal(allowed.exitCode, 0)
     assert.ok(app.position > 41)
   })
@@ -1255,14 +1344,14 @@ describe('the command line of conformance', () => {
     const app = new DescribedApp()
     const url = await app.listen()
     t.after(() => app.close())
-    const { lines } = await runCheckHooks([url])
+    const { lines } = await runCheckHooks([url, '--no-secret'])
     assert.equal(lines.length, allChecks.length + 2)
     assert.match(lines[0] ?? '', /^http:.*, from index 1 on, with neutral commands like .*: the checks see more with/)
     assert.equal(
       lines[1],
       'ok       apply: the application answers a batch with one result per command, or with an empty body',
     )
-    assert.match(lines.at(-1) ?? '', /^\d+ ok, 0 failed, 4 skipped; the application may now hold test data$/)
+    assert.match(lines.at(-1) ?? '', /^\d+ ok, 0 failed, 5 skipped; the application may now hold test data$/)
   })
 
   const refused: Readonly<Record<string, readonly [argv: readonly string[], complaint: RegExp]>> = {

@@ -6,8 +6,10 @@ import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { it, type TestContext } from 'node:test'
+import { freePorts } from '../../../../scripts/harness/ports.ts'
 import type { Checked } from '../../../../src/cli/check-hooks/check.ts'
 import { sign } from '../../../../src/cli/check-hooks/signature.ts'
+import { createClient } from '../../../../src/js/client/client.ts'
 import { runCheckHooks } from '../../../tools/cli/command-line.ts'
 
 interface Request {
@@ -22,6 +24,10 @@ type Route = (request: Request) => Reply | Promise<Reply>
 const path = '/in/hush/?key=hush%2Fhush'
 const secret = `whsec_${Buffer.alloc(24, 'a').toString('base64')}`
 const plain: Route = () => [202, 'thanks']
+const sendingHeader: Route = ({ response }) => {
+  response.setHeader('raft-probe', 'true')
+  return [204]
+}
 
 function saving({
   position = 0,
@@ -48,6 +54,11 @@ function racing(): Route {
   return saving({ beforeSaving: ({ commands }) => (commands.length === 25 ? new Promise(meet) : null) })
 }
 
+function twoProcesses(): Route {
+  const [routes, sockets] = [[saving(), saving()], new Set<unknown>()]
+  return (request) => routes[[...sockets.add(request.response.socket)].indexOf(request.response.socket) % 2](request)
+}
+
 function failing(fails: (request: Request) => boolean, route = plain): Route {
   return (request) => (fails(request) ? [500] : route(request))
 }
@@ -65,7 +76,7 @@ async function serve(t: TestContext, route: Route) {
     paths.push(request.url)
     const body = await text(request)
     const [status, answer] = await route({ ...JSON.parse(body || '{}'), body, response })
-    response.writeHead(status).end(JSON.stringify(answer))
+    response.writeHead(status).end(Buffer.isBuffer(answer) ? answer : JSON.stringify(answer))
   }).listen(0, '127.0.0.1')
   await once(server, 'listening')
   t.after(() => server.close().closeAllConnections())
@@ -80,7 +91,7 @@ async function check(...args: readonly string[]) {
 
 async function examine(t: TestContext, route: Route, ...options: readonly string[]) {
   const { url, paths } = await serve(t, route)
-  const usual = ['--allow-reset', '--json', '--command', '{"sku":"bolt"}']
+  const usual = ['--allow-reset', '--json', '--no-secret', '--command', '{"sku":"bolt","count":{n}}']
   const { exitCode, stdout } = await check('--listener', url, ...usual, ...options)
   assert.deepEqual([...new Set(paths)], [path])
   const findings: readonly Checked[] = JSON.parse(stdout).findings
@@ -91,6 +102,7 @@ async function examine(t: TestContext, route: Route, ...options: readonly string
 
 const correct: Record<string, readonly [Route, skipped: readonly string[]]> = {
   'only answers 2xx': [plain, ['position']],
+  'echoes HTML': [() => [200, Buffer.from('Saved <html>')], ['position']],
   'saves its position': [saving({ told: () => undefined }), ['position-timestamp']],
   'saves its position and its timestamp': [saving(), []],
   'prints its timestamp as PostgreSQL does': [
@@ -117,6 +129,8 @@ const calling =
 const wrong: Record<string, readonly [Route, checks: string, sentence: RegExp, ...options: string[]]> = {
   redirects: [() => [308], 'apply', /redirects are not followed/],
   'quotes its path in a 404': [() => [404, `${path} ${decodeURIComponent(path)}`], 'apply', /was not found/],
+  'has a position in each of two processes': [twoProcesses(), 'apply', /from one process/],
+  'fails on an integer of 64 bits': [failingOn('"count":1234567890123456', saving()), 'large-integer', /its digits/],
   'closes the connection': [calling('destroy'), 'apply', /no complete answer/],
   'sends 100 Continue': [calling('writeContinue'), 'apply', /100 Continue/],
   'puts its position in quotes': [({ after }) => (after ? [409, { position: '3' }] : [204]), 'apply', /without quotes/],
@@ -152,28 +166,69 @@ const onProbe =
   (answer: Route, route = plain): Route =>
   (request) =>
     (request.commands.length === 0 ? answer : route)(request)
-let hasCrashed = false
-const unsafe: Record<string, readonly [Route, sentence: RegExp]> = {
-  'refuses a probe': [onProbe(() => [400], saving()), /answered 400.*with 409 and the position/],
-  'crashes at a probe': [onProbe(calling('destroy')), /no complete answer.*with 2xx/],
-  'hides its position from a probe': [onProbe(plain, saving()), /saves no position/],
-  'tells a probe another position': [onProbe(() => [409, { position: 1 }], saving()), /position 1 instead of/],
-  'fails on a probe with missed': [onProbe(failingOn('"missed":true')), /answered 500/],
-  'fails after a probe': [
-    failing(({ commands }) => {
-      hasCrashed ||= commands.length === 0
-      return hasCrashed && commands.length > 0
-    }),
-    /answered 500/,
-  ],
+function crashingAtProbe(): Route {
+  let hasCrashed = false
+  return (request) => {
+    hasCrashed ||= request.commands.length === 0
+    return (hasCrashed ? calling('destroy') : plain)(request)
+  }
 }
-for (const [what, [route, sentence]] of Object.entries(unsafe)) {
-  it(`a listener that ${what} passes, and is told to leave the probe out`, async (t) => {
-    const { exitCode, stdout } = await examine(t, route)
-    const last: Checked = JSON.parse(stdout).findings.at(-1)
-    assert.deepEqual([exitCode, last.check, last.status], [0, 'probe', 'skipped'], stdout)
-    assert.match(last.sentence, /^APP_WEBHOOK_PROBE=true is not safe/)
-    assert.match(last.sentence, sentence)
+function savingAfter(): Route {
+  let position = 0
+  return ({ after, commands }) => {
+    if (commands.length > 0 && after !== position) return [409, { position }]
+    position = commands.at(-1)?.index ?? after
+    return [204]
+  }
+}
+const probed: Record<string, readonly [Route, Checked['status'], sentence: RegExp]> = {
+  'knows nothing of probes': [plain, 'ok', /without the header raft-probe/],
+  'sends raft-probe': [sendingHeader, 'ok', /answers a probe$/],
+  'names its position': [saving(), 'ok', /answers a probe$/],
+  'refuses a probe': [onProbe(() => [400], saving()), 'skipped', /answered 400.*with 409 and the position/],
+  'closes the connection of a probe': [onProbe(calling('destroy')), 'skipped', /no complete answer.*with 2xx/],
+  'hides its position from a probe': [onProbe(plain, saving()), 'skipped', /does not notice an old database/],
+  'fails on a probe with missed': [onProbe(failingOn('"missed":true')), 'skipped', /answered 500/],
+  'confirms a probe without its position': [onProbe(sendingHeader, saving()), 'failed', /saves no position/],
+  'tells a probe another position': [onProbe(() => [409, { position: 1 }], saving()), 'failed', /1 instead of/],
+  'saves the "after" of a probe': [savingAfter(), 'failed', /does not survive a probe.* save nothing$/],
+  'crashes at a probe': [crashingAtProbe(), 'failed', /does not survive a probe.*no complete answer/],
+}
+for (const [what, [route, status, sentence]] of Object.entries(probed)) {
+  it(`the check probe is ${status} for a listener that ${what}`, async (t) => {
+    const { failed, stdout } = await examine(t, route)
+    const found: Checked = JSON.parse(stdout).findings.find(({ check }: Checked) => check === 'probe')
+    assert.deepEqual([found.status, failed], [status, status === 'failed' ? ['probe'] : []], stdout)
+    assert.match(found.sentence, sentence)
+  })
+}
+
+it('a listener that accepts unsigned requests fails, if no option is given', async (t) => {
+  const { exitCode, stdout } = await check('--listener', (await serve(t, plain)).url, '--allow-reset')
+  assert.deepEqual([exitCode, stdout.match(/(?<=^FAILED +)[\w-]+/gm)], [1, ['signature']])
+})
+
+const barriers = [
+  ['The listener', path, undefined],
+  ['The health check', '/healthz', 'delivered'],
+  [null, path, 'applied'],
+  [null, '/healthz', 'applied'],
+] as const
+for (const [culprit, caller, wait] of barriers) {
+  const kind = caller === path ? 'a listener' : 'a health check'
+  it(`${kind} that calls the barrier with wait=${wait} ${culprit ? 'fails' : 'passes'}`, async (t) => {
+    const [port] = await freePorts(1)
+    const raft = createClient({ url: `http://127.0.0.1:${port}` })
+    t.after(() => raft.close())
+    const route: Route = async ({ response }) => {
+      if (response.req.url === caller) await raft.barrier({ wait })
+      return [204]
+    }
+    const { url } = await serve(t, route)
+    const options = ['--allow-reset', '--no-secret', '--node-port', `${port}`, '--health', '/healthz']
+    const { exitCode, stdout } = await check('--listener', url, ...options)
+    assert.equal(exitCode, culprit ? 1 : 0, stdout)
+    assert.match(stdout, culprit ? new RegExp(`^FAILED +barrier: ${culprit} .*wait=applied$`, 'm') : /^ok +barrier:/m)
   })
 }
 
@@ -184,6 +239,9 @@ it('a listener gets no request without --allow-reset or with wrong options, and 
     [[url, '--allow-reset'], /or add --listener/, 0],
     [['--listener', url, '--allow-reset', '--peer', url], /leave out --peer .* or --listener/, 0],
     [['--listener', url.replace('//', '//me:hush/hush@'), '--allow-reset'], /without a space, a password/, 0],
+    [[url.replace(/\?.*/, ''), '--node-port', '4001'], /add --listener/, 0],
+    [['--listener', url, '--allow-reset', '--health', '/healthz'], /together with --node-port/, 0],
+    [['--listener', url, '--allow-reset', '--node-port', new URL(url).port], /Stop the node/, 0],
     [['--listener', url, '--allow-reset'], /is at position 41, so it holds data/, 1],
   ]
   for (const [args, message, requests] of refusals) {

@@ -57,7 +57,7 @@ for (const [name, program] of Object.entries({
     ])
     assert.equal(exitCode, 0, stdout)
     assert.deepEqual(stdout.match(/(?<=^skipped +)[\w-]+/gm), ['position'])
-    assert.match(stdout, /^ok +probe: .*APP_WEBHOOK_PROBE=true is safe/m)
+    assert.match(stdout, /^ok +probe: /m)
   })
 
 it('a request that is aborted in its body reaches no function, and prints nothing', async (t) => {

@@ -435,20 +435,22 @@ test('the example of jobs prints what it says', async (t) => {
 
 test('the hooks in the example of the manual pass every conformance check', async (t) => {
   const [appPort = 0] = await freePorts(1)
-  const env = { ...process.env, APP_PORT: String(appPort) }
+  const env = { ...process.env, APP_PORT: String(appPort), APP_SECRET: appSecret }
   const child = spawn(process.execPath, [join(directory, 'hooks.mjs')], { env, stdio: 'inherit' })
   t.after(() => child.kill())
   const url = `http://127.0.0.1:${appPort}/raft`
-  await until('the hooks', async () => (await fetch(`${url}/position`).catch(() => null))?.ok)
+  await until('the hooks', () => fetch(`${url}/position`).catch(() => null))
   const commands = ['--command', '{"name":"a","by":{n}}', '--command', 'null']
-  assert.match(await sidecar({}, 'check-hooks', url, ...commands, '--timeout-ms', '60000'), /^\d+ ok, 0 failed/m)
+  const options = [...commands, '--secret', appSecret, '--timeout-ms', '60000']
+  assert.match(await sidecar({}, 'check-hooks', url, ...options), /^\d+ ok, 0 failed/m)
 })
 
 test('check-hooks runs as the manual shows it', async (t) => {
-  const app = new ExampleApp()
+  const app = new ExampleApp(appSecret)
   t.after(() => app.close())
   const { code = '' } = examplesOf('docs/developing.md').find(({ code }) => code.includes('check-hooks')) ?? {}
-  const { stdout } = await run('sh', ['-c', code.replace(/http:\S+/, await app.listen())], { cwd: directory })
+  const env = { ...process.env, APP_SECRET: appSecret }
+  const { stdout } = await run('sh', ['-c', code.replace(/http:\S+/, await app.listen())], { cwd: directory, env })
   assert.match(stdout, /^\d+ ok, 0 failed/m)
 })
 
