@@ -97,7 +97,7 @@ Settings:
   APP_WEBHOOK_URL=URL  APP_URL=URL
       Where the node delivers commands: APP_WEBHOOK_URL for a listener, or
       APP_URL for a state machine. The installer refuses both together. Quote a
-      URL that has & or $.
+      URL that has & or $. APP_URL=none gives up the state of earlier hooks.
   NODE_EXTRA_CA_CERTS=FILE
       A PEM file with the private certificate authority of an https:// URL. If
       FILE is an absolute path that the service can read, the node uses it
@@ -125,8 +125,8 @@ Secrets, which are copied to where only root can read them:
   API_TOKEN_FILE=FILE
       A single token, with the role `operator`.
   APP_SECRET_FILE=FILE
-      The secret that signs requests to your application. Under
-      application@.service, the application finds it in
+      The secret that signs requests to your application. Give the same on each
+      machine. Under application@.service, the application finds it in
       `$CREDENTIALS_DIRECTORY/APP_SECRET`.
   APP_HEADERS_FILE=FILE
       Headers for every request to your application, one on each line. An empty
@@ -258,21 +258,29 @@ saved_value() { # NAME
 
 # Refuses addresses of the application with which the node would not start again.
 check_application_urls() { # [SETTING=VALUE ...]
-  hooks=$(saved_value APP_URL)
+  saved_hooks=$(saved_value APP_URL | sed '/^none$/d')
+  hooks=$saved_hooks
   listener=$(saved_value APP_WEBHOOK_URL)
   for setting; do
     value=${setting#*=}
-    case $setting in APP_URL=*) hooks=$value ;; APP_WEBHOOK_URL=*) listener=$value ;; *) continue ;; esac
+    case $setting in
+      APP_URL=none) hooks=none && continue ;;
+      APP_URL=*) hooks=$value ;;
+      APP_WEBHOOK_URL=*) listener=$value ;;
+      *) continue ;;
+    esac
     check_value "${setting%%=*}" "$value"
     [ -z "$value" ] || printf '%s\n' "$value" | grep -Eiq '^https?://.' ||
       fail "Cannot use ${setting%%=*}: begin the URL with http:// or https://"
     ! printf '%s\n' "${value#*://}" | grep -Eq '^[^/?]*@|^[^[/?:]*:[0-9]*[^0-9/?]' ||
       fail "Cannot use ${setting%%=*}: give a URL without a password, and with a number as its port"
   done
+  [ -z "$saved_hooks" ] || [ -n "$hooks$listener" ] ||
+    fail "Cannot empty APP_URL: the next snapshots and backups of raft-sidecar@$name would lack the state of its hooks. Give the URL, or APP_URL=none to give up that state"
   [ -n "$listener" ] || return 0
-  [ -z "$(saved_value APP_URL)" ] || [ -n "$(saved_value APP_WEBHOOK_URL)" ] ||
-    fail "Cannot set APP_WEBHOOK_URL: raft-sidecar@$name has APP_URL, and a listener's node keeps no state of an application. To give up that state, first run \`raft-sidecar-install $name APP_URL=\` on every machine, and then \`raft-sidecar snapshot --instance $name\`"
-  [ -z "$hooks" ] ||
+  [ -z "$saved_hooks" ] || [ -n "$(saved_value APP_WEBHOOK_URL)" ] ||
+    fail "Cannot set APP_WEBHOOK_URL: raft-sidecar@$name has APP_URL, and a listener's node keeps no state of an application. To give up that state, first run \`raft-sidecar-install $name APP_URL=none\` on every machine, and then \`raft-sidecar snapshot --instance $name\`"
+  [ "${hooks:-none}" = none ] ||
     fail "Cannot set both APP_URL and APP_WEBHOOK_URL. Give one of them, and remove the other with an empty value, as in APP_WEBHOOK_URL="
 }
 
@@ -383,6 +391,7 @@ provide_application_urls() { # [SETTING=VALUE ...]
   for setting; do
     case $setting in API_LISTEN=*) api=${setting#*=} ;; APP_URL=*) hooks=RAFT_$setting ;; esac
   done
+  [ "$hooks" != RAFT_APP_URL=none ] || hooks=
   case $api in
     unix:*) ;;
     # A node that listens at [::] also accepts IPv4.

@@ -15,6 +15,10 @@ spec:
           env:
             # The clients read their token from the file API_TOKEN in this directory.
             - { name: CREDENTIALS_DIRECTORY, value: /run/raft-sidecar }
+            # Hooks and listeners check the node's signatures with this.
+            - name: APP_SECRET
+              valueFrom:
+                secretKeyRef: { name: raft-sidecar, key: APP_SECRET }
           # The Pod Security level `restricted` demands this of every container.
           securityContext:
             allowPrivilegeEscalation: false

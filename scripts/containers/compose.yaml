@@ -5,6 +5,8 @@ x-settings: &settings # A name may resolve late, and its address may change.
   API_LISTEN: 0.0.0.0:4001
   PEER_SECRET: ${PEER_SECRET:?Create .env as docs/operate/containers.md shows}
   API_TOKEN: ${API_TOKEN:?Set it to at least 16 random characters}
+  # It signs the webhooks. With APP_URL or APP_WEBHOOK_URL, give your application the same.
+  APP_SECRET: ${APP_SECRET:?Add it to .env as docs/operate/containers.md shows}
 
 x-container: &container
   build:

@@ -132,7 +132,7 @@ spec:
             - name: HOLD_NODE
               valueFrom:
                 configMapKeyRef: { name: raft-sidecar-restore, key: HOLD_NODE, optional: true }
-          # PEER_SECRET and API_TOKEN.
+          # PEER_SECRET, API_TOKEN and APP_SECRET.
           envFrom:
             - secretRef: { name: raft-sidecar }
           ports:

@@ -200,7 +200,7 @@ export const problemNames = [
    * keeps the commands, and delivers them when the application answers again.
    *
    * Read the application's log, and start or fix the application. If it has never had hooks, remove `APP_URL`, which
-   * jobs, locks and keys do not need. Otherwise keep `APP_URL`, or new snapshots and backups would lack your state.
+   * jobs, locks and keys do not need.
    *
    * "Delivery stops at command INDEX" names the command that failed. The node cannot know whether that command is the
    * cause. If the application's log shows that it is, continue as for [`command-rejected`](#command-rejected).

@@ -15,6 +15,7 @@ import { describeSummary, summarizePlan } from '../offline/plan-text.ts'
 import { lackOfState } from '../offline/restore.ts'
 import { readPlan } from '../offline/until.ts'
 import type { SettingValues } from './file.ts'
+import { hasHooks } from './file.ts'
 import type { RestoreSource, TrialOutcome } from './plan/plan.ts'
 
 /** Finds out what `--backup` is, and digests its content as 0.10 does, so that both recognise each other's restores. */
@@ -48,7 +49,7 @@ export async function tryRestore(
     if (backup.verified.cluster !== crc32(settings.CLUSTER ?? 'default'))
       return { refusal: `${backup.path} is not from the cluster ${settings.CLUSTER}. Give another backup.` }
     const said = summarizePlan({ ...plan, losesCurrent: false }, source.listenerAt)
-    const summary = settings.APP_URL && !plan.hasState ? { ...said, keeps: `${said.keeps} ${lackOfState}` } : said
+    const summary = hasHooks(settings) && !plan.hasState ? { ...said, keeps: `${said.keeps} ${lackOfState}` } : said
     return {
       last: { index: last.index, term: last.term },
       timestamp: new Date(last.timestampMs).toISOString(),

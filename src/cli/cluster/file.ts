@@ -40,6 +40,11 @@ export const certificateSettings: readonly FileSetting[] = ['TLS_CERT', 'TLS_KEY
 /** Without these settings, the application gets no commands. */
 export const applicationUrls: readonly string[] = ['APP_URL', 'APP_WEBHOOK_URL']
 
+/** Whether a node with these settings calls hooks. `none` only gives up the state of earlier ones. */
+export function hasHooks({ APP_URL }: SettingValues): boolean {
+  return Boolean(APP_URL) && APP_URL !== 'none'
+}
+
 /** The list of machines decides these settings. */
 export const derivedSettings: readonly string[] = ['NODE_ID', 'MEMBERS', 'JOIN']
 

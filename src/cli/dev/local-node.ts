@@ -4,6 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { childEnvironment } from '../../common/child-environment.ts'
 import { programFile } from '../../common/package.ts'
 import { type Client, createClient } from '../../js/client/client.ts'
+import { exitCodes } from '../../server/base/errors.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure } from '../failure.ts'
 import { parseInput } from '../input.ts'
@@ -60,7 +61,8 @@ export class LocalNode {
         this.#isListening = false
         if (signal.aborted) return
         if (ending.exitCode !== cliExitCodes.ok && ending.signal !== 'SIGKILL') {
-          const message = `${this.id} has ended with exit code ${ending.exitCode}. Its last lines above say why`
+          const advice = ending.exitCode === exitCodes.configuration ? '. If they ask for APP_URL, add --hooks' : ''
+          const message = `${this.id} has ended with exit code ${ending.exitCode}. Its last lines above say why${advice}`
           throw new CliFailure(cliExitCodes.refused, 'node-failed', message)
         }
         await this.#log.inform('dev', `${this.id} is down, and starts again in ${downMs / 1000} s`)

@@ -77,6 +77,7 @@ export async function planCluster(options: DevOptions, hasProgram: boolean, temp
       SEGMENT_BYTES: '2MiB',
       DISK_RESERVE_BYTES: '0',
       ...(at < appPorts.length && { ADVERTISE_APP_URL: appUrl }),
+      ...(process.env.APP_URL === 'none' && { APP_URL: 'none' }),
       ...(hooksUrl && { APP_URL: hooksUrl }),
       ...(webhook && { APP_WEBHOOK_URL: sharedUrl ?? `${appUrl}${webhook}` }),
       ...(probe && { APP_WEBHOOK_PROBE: 'true' }),

@@ -68,14 +68,37 @@ test('a removed node keeps its data until it returns, and a kill leaves no hold 
   assert.match((await succeeds(site)).changes, /^n3 roll-back, n3 release, n3 set-aside, n3 start/)
 })
 
-test('a cluster that was set up by hand loses no setting, and gets no secret unasked', async () => {
+test('a cluster that was set up by hand loses no setting, and gets APP_SECRET, but no tokens', async () => {
   const site = await founded()
   site.disown()
   site.draft.settings = {}
   await refuses(site, /settings:\n {2}APP_URL: "http:\/\/app"/)
   site.draft.settings.APP_URL = 'http://app'
+  assert.match((await succeeds(site)).output, /Restart your application afterwards/)
+  const { tokens, app } = site.machine('n1').secrets
+  assert.deepEqual([tokens, app.length], [[], 1])
+  for (const id of ['n1', 'n2', 'n3']) assert.deepEqual(site.machine(id).process?.secrets.app, app)
+  assert.equal((await succeeds(site)).changes, '')
+})
+
+test('a cluster that was set up by hand without an application is adopted without a restart', async () => {
+  const site = await founded()
+  site.draft.settings = { APP_URL: 'none' }
+  await succeeds(site)
+  site.disown()
   assert.equal((await succeeds(site)).changes, 'n1 keep, n2 keep, n3 keep')
-  assert.deepEqual([site.machine('n1').secrets.tokens, site.machine('n1').secrets.app], [[], []])
+  assert.deepEqual(site.machine('n1').secrets.app, [])
+})
+
+test('a node whose hooks leave the file gets APP_URL=none, and keeps it', async () => {
+  const site = await founded()
+  site.draft.settings = { APP_URL: '' }
+  assert.match((await succeeds(site)).output, /APP_URL: http:\/\/app -> none/)
+  site.draft.settings = {}
+  assert.equal((await succeeds(site)).changes, '')
+  site.draft.settings = { APP_WEBHOOK_URL: 'http://app' }
+  await succeeds(site)
+  assert.equal(site.machine('n1').process?.settings.APP_URL, 'none')
 })
 
 test("the plan says which part of a listener's URL changes, and shows neither its path nor its query", async () => {

@@ -2,7 +2,7 @@
 // is in progress, so the machines themselves say how to finish it.
 
 import type { Token, TokenRole } from '../../../server/config/roles.ts'
-import { type ClusterFile, certificateSettings, defaultTokens, fileSettings } from '../file.ts'
+import { type ClusterFile, certificateSettings, defaultTokens, fileSettings, hasHooks } from '../file.ts'
 import type { MachineSecrets } from '../observe/report.ts'
 import { listNames, type PlanStep, refusePlan, stepOn } from './plan.ts'
 import type { SeenMachine, WantedMachine } from './survey.ts'
@@ -68,9 +68,15 @@ export function planSecrets(
     return count > 0 && (!hasFinal || (needsRestart && count > 1))
   })
 
-  const hasApplication = file.machines.some(({ settings }) => settings.APP_URL || settings.APP_WEBHOOK_URL)
+  const hasApplication = file.machines.some(({ settings }) => hasHooks(settings) || settings.APP_WEBHOOK_URL)
   const appSecrets = existing('APP_SECRET', ({ app }) => app)
-  const app = orFresh('APP_SECRET', appSecrets, isNew && hasApplication)
+  const isFirstAppSecret = hasApplication && appSecrets.length === 0
+  const app = isFirstAppSecret ? [fresh('APP_SECRET')] : changed('APP_SECRET', appSecrets)
+  // An application without a secret ignores signatures, so it keeps working until its restart.
+  if (isFirstAppSecret && !isNew)
+    notes.push(
+      'The nodes will sign their requests. Restart your application afterwards, so that it checks them. Outside application@.service, first give it the output of `raft-sidecar cluster secret APP_SECRET`.',
+    )
 
   const known = [...all, supplied].flatMap(({ tokens }) => tokens)
   const roles = new Map<string, TokenRole>(known.map(({ name, role }) => [name, role]))

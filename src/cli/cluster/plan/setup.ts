@@ -10,6 +10,7 @@ import {
   defaultTokens,
   derivedSettings,
   fileSettings,
+  hasHooks,
   isSettingOfFile,
 } from '../file.ts'
 import { hasPlaceholder } from '../hidden-secrets.ts'
@@ -29,6 +30,8 @@ export interface MachineChange {
 export function changeFor(file: ClusterFile, machine: WantedMachine, shared: SharedSecretPlan): MachineChange {
   const { listed, installed, secrets: own } = machine
   const settings = Object.fromEntries(Object.entries(listed.settings).filter(([, value]) => value !== ''))
+  // `none` stays, because the node would not start without it while its snapshot holds the state of the hooks.
+  if (machine.settings.APP_URL) settings.APP_URL ??= 'none'
   const sorted = (members = '') => members.split(',').sort().join()
   if (machine.settings.MEMBERS && sorted(machine.settings.MEMBERS) === sorted(settings.MEMBERS))
     settings.MEMBERS = machine.settings.MEMBERS
@@ -137,11 +140,11 @@ export function refuseHarmfulChanges(file: ClusterFile, machines: readonly Wante
           `Cannot change ${name} of ${id}: the node would not find its data. Write \`${name}: "${own[name] ?? byDefault}"\` in its settings.`,
         )
     for (const name of applicationUrls)
-      if (own[name] && settings[name] === undefined)
+      if (own[name] && own[name] !== 'none' && settings[name] === undefined)
         refusePlan(
           `${id} has ${name}, but the file lacks it or leaves it blank, so that URL would get no more commands. Correct the file. Only if you mean that, write \`${name}: ""\`.`,
         )
-    if (own.APP_URL && settings.APP_WEBHOOK_URL)
+    if (hasHooks(own) && settings.APP_WEBHOOK_URL)
       refusePlan('Cannot replace APP_URL with APP_WEBHOOK_URL in one step. Follow docs/webhooks/listeners.md.')
   }
   const limit = ({ defaultStoreBytes }: SeenMachine, text = '') => parseSizeBytes(text) ?? defaultStoreBytes
@@ -235,7 +238,7 @@ export function backupSteps(changes: readonly MachineChange[]): readonly PlanSte
 /** Returns no step for a machine that cannot give a whole backup now. */
 export function backupStep({ machine, setup }: MachineChange, what: string): readonly PlanStep[] {
   const { id, node, backups } = machine
-  if (!node?.hasLeader || backups === 'unknown' || (machine.settings.APP_URL && node.application !== 'answers'))
+  if (!node?.hasLeader || backups === 'unknown' || (hasHooks(machine.settings) && node.application !== 'answers'))
     return []
   return [{ on: id, what, action: { type: 'back-up', afterBackup: setup.afterBackup } }]
 }

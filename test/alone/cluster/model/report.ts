@@ -1,5 +1,6 @@
 // What src/cli/cluster/observe/ would report about a machine of the model.
 
+import { hasHooks } from '../../../../src/cli/cluster/file.ts'
 import type { ReportOptions } from '../../../../src/cli/cluster/observe/inspect.ts'
 import type { RunningNode, ServiceReport } from '../../../../src/cli/cluster/observe/report.ts'
 import type { Log, Machine } from './machine.ts'
@@ -63,7 +64,7 @@ function nodeOf(world: World, machine: Machine, data: Log): RunningNode {
     storeBytes: 2 ** 24,
     reachable,
     permanent: reachable,
-    application: !process?.settings.APP_URL ? 'none' : application && leader ? 'answers' : 'silent',
+    application: !hasHooks(process?.settings ?? {}) ? 'none' : application && leader ? 'answers' : 'silent',
     isForked: false,
     hasExpiredCertificate: false,
   }

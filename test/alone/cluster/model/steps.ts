@@ -1,5 +1,6 @@
 // What agent.ts and src/cli/cluster/steps/ do to a machine of the model. A step can be killed at each `yield`.
 
+import { hasHooks } from '../../../../src/cli/cluster/file.ts'
 import type { DataSource, MachineAction, SetUpAction } from '../../../../src/cli/cluster/plan/plan.ts'
 import { cutAt, filesIn } from './backups.ts'
 import type { Log, Machine } from './machine.ts'
@@ -25,7 +26,7 @@ export function* carryOut(world: World, machine: Machine, action: MachineAction)
     case 'back-up':
       machine.afterBackup = action.afterBackup
       need(
-        data && machine.leader && (machine.application || !machine.process?.settings.APP_URL),
+        data && machine.leader && (machine.application || !hasHooks(machine.process?.settings ?? {})),
         'The backup has failed.',
       )
       machine.backup = data

@@ -253,6 +253,23 @@ test('without a program, dev draws a secret, shows how to export it, and keeps i
   assert.notEqual(withoutData.secret, secret)
 })
 
+test('dev needs --hooks for --data that has had hooks, unless APP_URL is none', async (t) => {
+  const desk = await openDesk(t)
+  const [port] = await freePorts(1)
+  const args = [...dev, '--data', 'kept']
+  const first = desk.start([...args, '--hooks', '/raft', '--app-port', `${port}`, '--json'])
+  const { url, secret } = JSON.parse((await first.printed(/.*\n/))[0])
+  const hooks = createHooks({ secret, apply() {}, snapshot: () => 'state', restore() {} })
+  t.after(() => hooks.close())
+  await hooks.listen(port)
+  await desk.clientAt(url).propose(1, { timeoutMs: 60_000 })
+  assert.ok((await fetch(`${url}/v1/snapshot`, { method: 'POST' })).ok)
+  first.child.kill('SIGTERM')
+  await first.ended
+  assert.match((await desk.start(args).ended).stderr.replaceAll(/\s+/g, ' '), /If they ask for APP_URL, add --hooks/)
+  await desk.start(args, { APP_URL: 'none' }).printed(/Ready\./)
+})
+
 test('dev ends with the exit code of its application, after its last line', async (t) => {
   const desk = await openDesk(t)
   const { exitCode, stdout } = await desk.start([...dev, '--', 'sh', '-c', 'printf last >&2; exit 7']).ended

@@ -5,6 +5,7 @@ import { readdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { Webhook } from 'standardwebhooks'
+import { freePorts } from '../../../../scripts/harness/ports.ts'
 import { ClusterProcesses, type SidecarProcess } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { command } from '../../../tools/cluster/command.ts'
@@ -128,14 +129,25 @@ test('the way from hooks to a listener and back loses no state, and gives no wro
     assert.match(error.replaceAll(/\s+/g, ' '), why)
   }
   const snapshot = async () => assert.equal((await command(node, 'snapshot')).exitCode, 0)
-  await run(hooks, () => propose(node, 'booking').then(snapshot))
-  await assertRefused({ ...hooks, ...listener }, /together with APP_URL.* neither/)
-  await assertRefused({ APP_WEBHOOK_URL: 'localhost/hook?token=secret' }, /"localhost\/\*\*\*" is invalid/)
-  await assertRefused(listener, /APP_URL was set at its last run.* neither/)
+  const none = { APP_URL: 'none' }
+  // Hooks that have never answered have no state to lose.
+  node.env = { ...node.env, APP_URL: `http://127.0.0.1:${(await freePorts(1))[0]}` }
+  cluster.start('n1')
+  await until('a start', () => cluster.status('n1'))
+  await cluster.kill('n1', 'SIGTERM')
   await run({})
+  await run(hooks, () => propose(node, 'booking'))
+  await assertRefused({}, /without APP_URL: it has had hooks.* APP_URL=none/)
+  await run(hooks, snapshot)
+  await assertRefused({ ...hooks, ...listener }, /together with APP_URL.* APP_URL=none/)
+  await assertRefused({ APP_WEBHOOK_URL: 'localhost/hook?token=secret' }, /"localhost\/\*\*\*" is invalid/)
+  await assertRefused(listener, /APP_URL was set at its last run.* APP_URL=none/)
+  await run(none)
+  await assertRefused({}, /without APP_URL: it has had hooks/)
   await assertRefused(listener, /its snapshot holds the state/)
-  await run({}, snapshot)
-  await run(listener)
+  await run(none, snapshot)
+  await run({})
+  await run({ ...none, ...listener })
   const kept = (await readdir(node.dataDir)).filter((name) => /^replaced-state-\d+$/.test(name))
   assert.deepEqual(await Promise.all(kept.map((name) => readFile(join(node.dataDir, name), 'utf8'))), ['the only copy'])
   await run(hooks, () =>

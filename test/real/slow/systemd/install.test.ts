@@ -403,11 +403,22 @@ it('an empty APP_URL does not keep a listener out', onLinux, async (t) => {
   assert.equal(install(directory, listener).status, 0)
 })
 
+it('APP_URL=none reaches the node but not the application, and lets a listener follow', onLinux, async (t) => {
+  const directory = await temporaryDirectory(t)
+  writeFileSync(join(directory, 'shop.env'), `${hooks}\n`)
+  for (const setting of ['APP_URL=none', listener]) {
+    assert.equal(install(directory, setting).stderr, '')
+    assert.match(readFileSync(`${directory}/shop.env`, 'utf8'), /^APP_URL=none$/m)
+    assert.doesNotMatch(readFileSync(`${directory}/shop.application-variables`, 'utf8'), /RAFT_APP_URL/)
+  }
+})
+
 const refusals: readonly (readonly [what: string, saved: string | null, given: string[], message: RegExp])[] = [
   ['both URLs', null, [hooks, listener], /Cannot set both/],
   ['APP_URL beside a saved listener', listener, [hooks], /Cannot set both/],
   ['a listener beside a saved APP_URL', ' APP_URL = "http://127.0.0.1"\r\n', [listener], /has APP_URL/],
   ['a change from APP_URL to a listener in one step', hooks, ['APP_URL=', listener], /first run .* snapshot/],
+  ['an empty APP_URL for a node with hooks', hooks, ['APP_URL='], /Give the URL, or APP_URL=none/],
   ['an unknown time for the log', null, ['--backup-log=daily'], /Give --backup-log=never, /],
   ['a URL without a scheme', null, ['APP_WEBHOOK_URL=localhost:8080/a'], /begin the URL with http/],
   ...[' ', '"', "'", '\\', '\n'].map((character): (typeof refusals)[number] => [

@@ -164,7 +164,11 @@ function configurationOf(world: World): Promise<readonly string[]> {
 async function upgrade(world: World, configuration: readonly string[]): Promise<void> {
   await world.follow('Upgrade')
   await untilVersion(world, newestVersion)
-  assert.deepEqual(await configurationOf(world), configuration)
+  // A cluster without APP_SECRET gets one, and nothing else changes.
+  const hadSecret = configuration.some((text) => text.includes('orders.app-secret'))
+  const withoutNew = (text: string) => (hadSecret ? text : text.replace(/\n.* orders\.app-secret/, ''))
+  assert.deepEqual((await configurationOf(world)).map(withoutNew), configuration)
+  assert.equal(new Set(await world.each('cat /etc/raft-sidecar/orders.app-secret')).size, 1)
   for (const variables of await world.each('systemctl show -P Environment raft-sidecar-backup@orders'))
     assert.equal(variables, 'WITH_LOG=')
   await world.hasNothingToDo()

@@ -125,13 +125,13 @@ describe('restore --until', () => {
     assert.match((await run('verify', file, '--state', at('state'))).error, /holds an earlier state/)
   })
 
-  it('keeps the state with its commands as a backup when the node starts without APP_URL', async () => {
+  it('keeps the state with its commands as a backup when the node starts with APP_URL=none', async () => {
     const sidecar = stage.processes.get('n1')
     const { env } = sidecar
-    const { APP_URL: _, APPLY_BATCH_COMMANDS: __, ...others } = env
+    const { APPLY_BATCH_COMMANDS: _, ...others } = env
     const [snapshot] = await copyOf('n1', '.snapshot')
     const bytes = await readFile(snapshot)
-    Object.assign(sidecar, { env: { ...others, DATA_DIR: at('copy') } })
+    Object.assign(sidecar, { env: { ...others, APP_URL: 'none', DATA_DIR: at('copy') } })
     stage.processes.start('n1')
     Object.assign(sidecar, { env })
     const path = await until('the state is kept', () => /is kept in (\S+), as a backup/.exec(sidecar.log.join(''))?.[1])
