@@ -48,7 +48,7 @@ export function runWorstDay(plan: DayPlan, listener?: (line: string) => void): D
     }
     suffer(plan.disasters)
     goOn()
-    if (plan.totalLosses === 0 || !hasWholeBackups(day)) return
+    if (plan.totalLosses === 0 || hasCommandsInBackups(day)) return
     const archive = new Archive(day, traffic)
     archive.startTimers()
     for (let left = plan.totalLosses; left > 0; left--) {
@@ -73,9 +73,9 @@ export function runWorstDay(plan: DayPlan, listener?: (line: string) => void): D
   return day
 }
 
-/** A backup alone cannot bring back hooks without snapshots. */
-function hasWholeBackups({ receiver }: Day): boolean {
-  return receiver.kind !== 'hooks' || receiver.hasSnapshots === true
+/** The checks of a total loss expect only the commands after the backup. */
+function hasCommandsInBackups({ receiver }: Day): boolean {
+  return receiver.kind === 'hooks' && !receiver.hasSnapshots
 }
 
 function loseEverything(day: Day, disasters: Disasters, archive: Archive, drill: Drill | null): Expected {
@@ -100,7 +100,7 @@ function loseEverything(day: Day, disasters: Disasters, archive: Archive, drill:
 
 function goBack(day: Day, traffic: Traffic, disasters: Disasters): Expected {
   const { random, receiver, hosts } = day
-  const ways = ['recover', 'recover', 'until', 'until', hasWholeBackups(day) ? 'restore' : 'recover']
+  const ways = ['recover', 'recover', 'until', 'until', 'restore']
   const way = disasters.canUndo && random.chance(0.3) ? 'undo' : random.pick(ways)
   const troubles: Trouble[] = ['none', 'lag', 'fatal entry']
   if (receiver.kind !== 'none') troubles.push('poison')
