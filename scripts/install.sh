@@ -125,8 +125,8 @@ Secrets, which are copied to where only root can read them:
   API_TOKEN_FILE=FILE
       A single token, with the role `operator`.
   APP_SECRET_FILE=FILE
-      The secret that signs requests to your application. Give the same on each
-      machine. Under application@.service, the application finds it in
+      The secret that signs requests to your application. Under
+      application@.service, the application finds it in
       `$CREDENTIALS_DIRECTORY/APP_SECRET`.
   APP_HEADERS_FILE=FILE
       Headers for every request to your application, one on each line. An empty
