@@ -356,7 +356,7 @@ describe('the defaults', () => {
       apiTokensFile: null,
       statusListen: null,
       appUrl: null,
-    givesUpHooks: false,
+      givesUpHooks: false,
       appWebhookUrl: null,
       appSecrets: [],
       appHeaders: {},
