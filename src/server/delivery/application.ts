@@ -35,7 +35,8 @@ export interface ApplicationOptions
 
 export interface Application {
   readonly delivery: HookReceiver
-  hasPositionHook(): boolean
+  /** Whether the application has ever reported a position or taken a command. */
+  hasHooks(): boolean
   /** Tells the application which node leads. Returns immediately. */
   leadershipChanged(event: LeadershipEvent): void
   /** Waits briefly for the last leadership event, then closes all connections. Close `delivery` before. */
@@ -60,7 +61,7 @@ export function connectApplication(options: ApplicationOptions): Application {
   })
   return {
     delivery,
-    hasPositionHook: () => options.positionHook.load(),
+    hasHooks: () => options.positionHook.load() || options.highest.load() > 0,
     leadershipChanged: (event) => leadership.tell(event),
     async close() {
       // The leadership hook closes first, because it may still send its last event.

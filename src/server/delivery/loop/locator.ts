@@ -75,7 +75,7 @@ export class Locator {
     }
     if (state.phase !== 'running') return null
     this.#hasFailed = false
-    // The file only improves messages, so a failed save does not stop delivery.
+    // Delivery does not depend on this record, so a failed save does not stop it.
     if (!positionHook.load()) positionHook.save(true).catch(() => {})
     release.described(clock.monotonicMs())
     source.rules.located(told)
