@@ -2,6 +2,7 @@
 
 import { join, resolve } from 'node:path'
 import { exitCodes, FatalError } from '../../server/base/errors.ts'
+import { environmentWith } from '../../server/config/environment.ts'
 import { usageError } from '../failure.ts'
 import { keptPeerPorts } from './kept-data.ts'
 import { freePorts, listenError } from './ports.ts'
@@ -77,7 +78,7 @@ export async function planCluster(options: DevOptions, hasProgram: boolean, temp
       SEGMENT_BYTES: '2MiB',
       DISK_RESERVE_BYTES: '0',
       ...(at < appPorts.length && { ADVERTISE_APP_URL: appUrl }),
-      ...(process.env.APP_URL === 'none' && { APP_URL: 'none' }),
+      ...(environmentWith({}).APP_URL === 'none' && { APP_URL: 'none' }),
       ...(hooksUrl && { APP_URL: hooksUrl }),
       ...(webhook && { APP_WEBHOOK_URL: sharedUrl ?? `${appUrl}${webhook}` }),
       ...(probe && { APP_WEBHOOK_PROBE: 'true' }),

@@ -196,7 +196,7 @@ export interface OpenBackup {
   readonly unconfirmedAfter?: string | null
   /**
    * Reads the file from `position` into `into`, and returns the number of bytes. Only the end of the file can make it
-   * smaller than `into`. Each read must begin where the previous one ended. Rejects with FatalError when the disk fails.
+   * smaller than `into`. Read the file in order. Rejects with FatalError when the disk fails.
    */
   read(into: Uint8Array, position: number): Promise<number>
   close(): Promise<void>

@@ -114,7 +114,7 @@ export class SnapshotTaker implements Duty {
     return this.#turns.report(this.#taking !== null)
   }
 
-  /** What a backup of the newest snapshot lacks, as a sentence. Null when it lacks nothing, and before the first one. */
+  /** What a backup of the newest snapshot lacks, as a sentence. Null when it lacks nothing. */
   get lack(): string | null {
     if (!this.#lacksApplicationState || hasAllCommands(this.#core)) return null
     if (!this.#isHookMissing)
