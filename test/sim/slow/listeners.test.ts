@@ -247,6 +247,23 @@ test('a skipped command that no listener has taken holds no log on a nearly full
     propose(scene, leader)
   }))
 
+test('on a new machine, a listener that knows nothing of probes gets one, and loses no later command', () =>
+  play(
+    (scene, leader) => {
+      proposeMany(scene, leader)
+      for (let count = 0; count < 40; count++) scene.result(scene.write(leader))
+      scene.run(5000)
+      scene.grow(1)
+      scene.run(30_000)
+      assert.deepEqual(
+        scene.members.map(({ listener }) => listener?.probes),
+        [0, 0, 0, 1],
+      )
+      untilDelivered(scene, propose(scene, leader).index)
+    },
+    { isProbeAuto: true },
+  ))
+
 // Seed 656480276, a false alarm: the listener had the command, and only its node could not know that command's index.
 test('a barrier may pass at position 0 after a listener without a position has refilled commands from before 0.7', () => {
   const calm = calmProfile(3)

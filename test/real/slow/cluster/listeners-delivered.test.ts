@@ -142,8 +142,14 @@ test('a command that other listeners have taken is not offered for skipping, and
 
 test('a health check that waits for itself is told so by the status', async (t) => {
   const { route, call, problem } = await start(t, 1, () => ({ APP_HEALTH: '/health' }))
-  route.answer = async (_request, response) =>
-    response.writeHead((await call('GET /v1/barrier?timeout=1s')).status).end()
+  // Once the check has failed, as at every start, the barrier waits for it.
+  route.answer = (_request, response) => void response.writeHead(503).end()
+  assert.doesNotMatch(await problem(/answered 503/), /wait=applied/)
+  route.answer = async (_request, response) => {
+    // The node stops during the last call.
+    const { status } = await call('GET /v1/barrier?timeout=1s').catch(() => ({ status: 503 }))
+    response.writeHead(status).end()
+  }
   await problem(/If the health check calls the barrier, give that call `wait=applied`/)
 })
 
