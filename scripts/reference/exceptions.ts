@@ -44,7 +44,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'A listener without [probes](../webhooks/listeners.md#the-probe) is told of a gap only together with the next command. If its database goes back in a quiet cluster, `status` and barriers do not notice.',
     'A probe cannot tell that an empty database lacks commands from before release 0.7 that have left the log. Barriers then pass.',
     "A read after a barrier is linearizable only if the listener saves its position, and the reader finds at least the barrier's position in the database.",
-    '`skip` refuses a command that a listener has taken, but a node that was just killed may have forgotten a delivery.',
+    '`skip --no-strict` leaves the command in the databases that have it. A plain `skip` refuses then, but a node that was just killed may have forgotten a delivery.',
     'A node refuses a listener whose position belongs to another history. If the log has already passed that position, the node notices this only by comparing `positionTimestamp` with its own entry there.',
     'After a recovery, a machine that joins may have other commands under the last indexes. Its node notices that only if it gets the kept commands, so let the machines join within a day. Do not copy such a database to the recovered machine.',
     'A listener that saves no timestamp can stop at one of those last indexes although its database is right, also after a later restore that has accepted its dump. `status` then names the positions that need no timestamp.',

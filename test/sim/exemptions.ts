@@ -338,6 +338,6 @@ export const omittedFaults = {
   'skip of a read key': {
     files: ['listeners/operator.ts'],
     what: 'Only commands whose keys are never read are skipped.',
-    guarantees: ['A `skip` leaves the command in the databases that have it.'],
+    guarantees: ['`skip --no-strict` leaves the command in the databases that have it.'],
   },
 } satisfies Record<string, Exemption>

@@ -39,7 +39,7 @@ export const listenerBugs: readonly PlantedBug[] = [
   ),
   bug(
     'skip overlooks what a listener has taken',
-    sender,
+    listener,
     "takenIndex) return 'applied'",
     "takenIndex) return 'waiting'",
   ),

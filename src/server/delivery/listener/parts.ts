@@ -46,9 +46,9 @@ export interface ListenerOptions extends BatchLimits, Pick<ObstacleOptions, 'ran
 /** Longest backoff between retries. It is short, because only a retry shows that a listener is back. */
 export const maxBackoffMs = 2000
 
-export type ListenerParts = ReturnType<typeof createParts>
+export type ListenerParts = ReturnType<typeof createListenerParts>
 
-export function createParts(options: ListenerOptions) {
+export function createListenerParts(options: ListenerOptions) {
   const { clock } = options
   const place = new Place(options)
   const batches = new Batches(new Suspects(null))

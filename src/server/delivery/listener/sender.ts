@@ -13,7 +13,7 @@ const maxRetryAfterMs = 30_000
 /** Pause before the next probe, if the listener is at a command whose commit this node will learn in a moment. */
 const aheadRetryMs = 100
 
-export class Sender {
+export class ListenerSender {
   lastAnswer: ListenerProgress['lastAnswer'] = null
   /** Whether the last request got no connection. */
   isDown = false

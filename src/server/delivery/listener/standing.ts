@@ -2,7 +2,7 @@
 // it, and README.md draws them.
 
 /** `setBacks` counts the 409 answers that have set delivery back since the listener last took a command. */
-export type Standing =
+export type ListenerStanding =
   /** No answer contradicts the record. */
   | { readonly type: 'in-step' }
   /** A crash has left the record ahead of the log. The node moves it back, and barriers wait. */
@@ -18,7 +18,7 @@ export type StandingEvent =
   | { readonly type: 'is-followed'; readonly direction: 'back' | 'again' | 'ahead' }
 
 /** Returns the standing after this event. Throws if the event cannot occur in this standing. */
-export function transition(now: Standing, event: StandingEvent): Standing {
+export function transition(now: ListenerStanding, event: StandingEvent): ListenerStanding {
   if (event.type === 'agrees') return { type: 'in-step' }
   if (now.type === 'in-step') {
     if (event.type === 'rewinds') return { type: 'rewinding' }

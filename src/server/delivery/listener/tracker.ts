@@ -8,7 +8,7 @@ import { type FailedAttempt, failed, type Obstacle } from '../shared/obstacle.ts
 import { entryAt, mayHideGap, startAt } from './log-start.ts'
 import { judgePosition } from './named-position.ts'
 import type { Place } from './place.ts'
-import { type Standing, type StandingEvent, transition } from './standing.ts'
+import { type ListenerStanding, type StandingEvent, transition } from './standing.ts'
 
 export class Tracker {
   /** Commands through this index may be delivered. */
@@ -16,7 +16,7 @@ export class Tracker {
   readonly #place: Place
   readonly #batches: Batches
   readonly #obstacle: Obstacle
-  #standing: Standing = { type: 'in-step' }
+  #standing: ListenerStanding = { type: 'in-step' }
   /** The highest position from which a 409 has set delivery back. */
   #setBackFrom = 0
 

@@ -7,7 +7,6 @@ import { isMember, nodeName } from '../../raft/configuration.ts'
 import type { Entry, NodeId, Proposal } from '../../raft/entry.ts'
 import type { ProposalRefusal } from '../../raft/work.ts'
 import { addsData, encodeStoreCommand, storeCommandProblem } from '../../store/command.ts'
-import { clogged, type Listeners } from '../application/listeners.ts'
 import type { AppliedCommand, NewCommand, ProposalWait } from '../contract.ts'
 import type { Rivals } from '../members/rivals.ts'
 import {
@@ -29,7 +28,7 @@ type Uses = CoreWith<'gate' | 'origin' | 'raft' | 'schedule' | 'state' | 'store'
 
 interface Neighbours {
   readonly rivals: Rivals
-  readonly listeners: Pick<Listeners, 'isClogged'>
+  readonly listeners: { readonly whyRefusing: string | null }
 }
 
 export class Routing implements Duty {
@@ -90,7 +89,7 @@ export class Routing implements Duty {
       // Otherwise the lines for the store would overtake the refused commands.
       const refused = gate.isClosed
         ? commands.find(({ kind }) => kind !== 'store')
-        : this.#listeners.isClogged && commands.find((command) => command.kind !== 'store' && !this.#isKnown(command))
+        : this.#listeners.whyRefusing && commands.find((command) => command.kind !== 'store' && !this.#isKnown(command))
       if (refused) throw this.#refusalOf(refused)
       const nowMs = this.#core.options.clock.monotonicMs()
       const answers = new Array<AppliedCommand | ProposalError>(commands.length)
@@ -143,8 +142,9 @@ export class Routing implements Duty {
       if (gate.mayBeOutdated) return this.#proposals.refusal('shutting-down', 'Cannot propose: this node is starting')
       return this.#proposals.refusal(...gate.refusal('propose'))
     }
-    if (command.kind !== 'store' && this.#listeners.isClogged && !this.#isKnown(command))
-      return this.#proposals.refusal('storage-full', `Cannot propose: ${clogged}`)
+    const noRoom = command.kind === 'store' ? null : this.#listeners.whyRefusing
+    if (noRoom !== null && !this.#isKnown(command))
+      return this.#proposals.refusal('storage-full', `Cannot propose: ${noRoom}`)
     const { refusal } = this.#rivals
     if (refusal === null || this.#isKnown(command)) return null
     return this.#proposals.refusal('no-leader', `Cannot propose: ${refusal}`)
