@@ -70,6 +70,12 @@ describe('createListener', () => {
     assert.throws(() => createListener(ignoring), /`secret` is missing/)
   })
 
+  it('asks for its secret in a runtime without `process`', (t) => {
+    const { get } = Reflect
+    t.mock.method(Reflect, 'get', (from: object, key: string) => (key === 'process' ? undefined : get(from, key)))
+    assert.throws(() => createListener(ignoring), /`secret` is missing/)
+  })
+
   it('throws unless it gets either commit, or both each and missed', () => {
     const { each, missed } = ignoring
     const commit = each
