@@ -122,8 +122,8 @@ export const wholeStackBugs: readonly PlantedBug[] = [
       bug(
         'snapshot ignores the option json',
         'js/client/hooks.ts',
-        'outgoing(await take(), stateFormat)',
-        'outgoing(await take(), stateJson)',
+        ', json: stateFormat = stateJson } = options',
+        ' } = options, stateFormat = stateJson',
       ),
       bug(
         'sidecar keeps closing hooks open',
