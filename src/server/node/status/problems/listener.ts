@@ -13,7 +13,8 @@ import { type FoundProblem, sentence, some, startIfStopped, warning } from '../.
 const maxLagMs = 10_000
 const slowAnswerMs = 500
 
-const barrierInCheck = 'If the health check calls the barrier, give that call `wait=applied`, or it waits for itself.'
+const barrierIn = (caller: string) =>
+  `If the ${caller} calls the barrier, give that call \`wait=applied\`, or it waits for itself.`
 const kept = 'The log keeps its commands, until another listener has them and the disk is nearly full.'
 
 /** Returns the problems of one listener. `whose` is the subject of their messages, such as "The listener of n2". */
@@ -62,11 +63,11 @@ function withCause(problem: FoundProblem, listener: ListenerStatus, status: Node
   // Say that the application's worker pool may be full only if the listener is still slow. A quick failure has another
   // cause.
   const isStarving = listener.isStarving && (blocked === null || (unansweredMs ?? 0) >= slowAnswerMs)
-  const mayWaitForItself = listener.isAwaited && !listener.isHealthy
+  // A barrier with a short timeout makes the listener fail too quickly to count as starving.
+  const mayWaitForItself = listener.isAwaited && (!listener.isHealthy || (stopsAt !== null && !isStarving))
+  const aboutBarrier = mayWaitForItself && barrierIn(listener.isHealthy ? 'listener' : 'health check')
   const advice = (more: string | null) =>
-    [problem.next, isStarving && fullListenerPool, mayWaitForItself && barrierInCheck, more]
-      .filter(Boolean)
-      .join(' ') || null
+    [problem.next, isStarving && fullListenerPool, aboutBarrier, more].filter(Boolean).join(' ') || null
   if (stopsAt === null) return { ...problem, next: advice(null) }
   const what = `${problem.what} Delivery stops at command ${stopsAt}`
   const takers = status.members.filter(({ self, report }) => {
