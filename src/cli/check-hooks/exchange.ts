@@ -23,10 +23,6 @@ export interface ExchangeOptions {
   readonly censor: HookAnswer['censor']
 }
 
-export interface FullAnswer extends HookAnswer {
-  readonly headers: IncomingMessage['headers']
-}
-
 /** What a node reads of the results of a batch. */
 const maxAnswerBytes = 16 * 1024 * 1024
 
@@ -91,11 +87,11 @@ export class HookExchange {
   }
 
   /** Reads the body of a response, and returns the answer as a node would see it. */
-  async answer(response: IncomingMessage): Promise<FullAnswer> {
+  async answer(response: IncomingMessage): Promise<HookAnswer> {
     const { url, censor } = this.#options
     const { statusCode: status = 0, headers } = response
     const bytes = await this.read(response)
-    return { ...answerOf({ status, headers, bytes }, { url: url.href, maxBytes: maxAnswerBytes, censor }), headers }
+    return answerOf({ status, headers, bytes }, { url: url.href, maxBytes: maxAnswerBytes, censor })
   }
 
   /** Closes the connection immediately. Resolves when it is closed. */

@@ -24,7 +24,7 @@ import { baseHeaders, encodingOf } from '../../server/delivery/http/response.ts'
 import { type Description, undescribed } from '../../server/delivery/release/machine.ts'
 import type { Entry } from '../../server/raft/entry.ts'
 import { applyBody, sender } from './apply-body.ts'
-import { type ExchangeOptions, type FullAnswer, HookExchange } from './exchange.ts'
+import { type ExchangeOptions, HookExchange } from './exchange.ts'
 import { Failure } from './finding.ts'
 import { sign, signatureHeaders } from './signature.ts'
 
@@ -148,13 +148,13 @@ export class HookCaller {
   }
 
   /** Posts `body` to /apply with the given headers instead of a valid signature. */
-  applyAs(headers: Headers, body: Buffer, { apart = false } = {}): Promise<FullAnswer> {
+  applyAs(headers: Headers, body: Buffer, { apart = false } = {}): Promise<HookAnswer> {
     const call = { method: 'POST', hook: '/apply', headers: { ...json, ...headers }, sizeBytes: body.length } as const
     return this.#ask(apart ? call : { ...call, agent: this.#agent }, body)
   }
 
   /** Posts a batch without commands, which asks for the position. Each of `fields` has a comma after it. */
-  emptyBatch(after: number, fields = '', { apart = false } = {}): Promise<FullAnswer> {
+  emptyBatch(after: number, fields = '', { apart = false } = {}): Promise<HookAnswer> {
     const body = applyBody(after, [], { extra: { batch: `"probe":true,${fields}`, command: '' } })
     return this.applyAs(this.signedFor('probe', body), body, { apart })
   }
@@ -301,7 +301,7 @@ export class HookCaller {
   }
 
   /** Sends a whole request to a hook and returns the answer. Remembers the answer's status for `lacksSecret`. */
-  async #ask(call: Call, body: Uint8Array): Promise<FullAnswer> {
+  async #ask(call: Call, body: Uint8Array): Promise<HookAnswer> {
     this.#lastStatus = null
     const exchange = this.#begin(call)
     await exchange.write(body)
@@ -340,7 +340,7 @@ function restoreHeaders(position: number, stateBytes: number): Headers {
 }
 
 /** Ends the request, and reads the whole answer. */
-async function answerOf(exchange: HookExchange): Promise<FullAnswer> {
+async function answerOf(exchange: HookExchange): Promise<HookAnswer> {
   return await exchange.answer(await exchange.head())
 }
 

@@ -38,25 +38,31 @@ interface ProbeAnswer {
   readonly refusal?: string
 }
 
-/** Throws Failure if the answer would mislead a node. */
+/** Throws Failure if the answer would mislead a node, or hold its barriers. */
 async function sendProbe({ hooks, log, tellsPosition }: Subject, after: number, fields: string): Promise<ProbeAnswer> {
   // The next batch shows whether a missing answer was a crash.
   const answer = await hooks.emptyBatch(after, fields).catch((error: unknown) => {
     if (error instanceof Failure) return error
     throw error
   })
-  if (answer instanceof Failure) return { isUnderstood: false, refusal: `does not answer it: ${answer.message}` }
+  if (answer instanceof Failure) return refused(answer.message, tellsPosition)
   const outcome = hooks.judgeApply(answer, [])
   if (outcome.type === 'elsewhere') {
     if (outcome.position === log.lastIndex) return { isUnderstood: true }
     throw new Failure(`A probe got a 409 with position ${outcome.position} instead of ${log.lastIndex}`)
   }
-  if (outcome.type !== 'applied') return { isUnderstood: false, refusal: `refuses it: ${outcome.reason}` }
-  const isUnderstood = answer.headers['raft-probe'] === 'true'
+  // A node takes 400 and 422 as a refusal of probes, and does not wait for a better answer.
+  if (outcome.type !== 'applied') return refused(outcome.reason, tellsPosition && ![400, 422].includes(answer.status))
+  const isUnderstood = answer.takesProbes === true
   if (!tellsPosition) return { isUnderstood }
   if (isUnderstood)
     throw new Failure('A probe got a 2xx with raft-probe: true, which tells a node that the listener saves no position')
   return { isUnderstood, refusal: 'answers it with 2xx, so a node does not notice an old database' }
+}
+
+function refused(reason: string, holdsBarriers: boolean): ProbeAnswer {
+  if (holdsBarriers) throw new Failure(`A probe fails, so barriers can wait until the next command: ${reason}`)
+  return { isUnderstood: false, refusal: `refuses it: ${reason}` }
 }
 
 /** An application may answer first, and then crash or save the probe's `after`. */
