@@ -20,7 +20,7 @@ import { onSignals } from '../programs/signals.ts'
 import { CombinedLog, followOutput } from './combined-log.ts'
 import { LocalNode } from './local-node.ts'
 import { MachineEdits } from './machine-edits.ts'
-import { type DevOptions, type Plan, planCluster } from './plan.ts'
+import { type DevOptions, type DevPlan, planCluster } from './plan.ts'
 
 /** Time that the application gets to stop before it is killed. Workers give their jobs 25 s by default. */
 const graceMs = 30_000
@@ -30,7 +30,7 @@ const graceMs = 30_000
  */
 const graceAfterEditMs = 1000
 
-interface Run extends Plan {
+interface Run extends DevPlan {
   readonly command: readonly string[]
   readonly options: DevOptions
   readonly temporary: string

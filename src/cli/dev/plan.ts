@@ -33,7 +33,7 @@ export interface PlannedNode {
   readonly application: { readonly name: string; readonly variables: Readonly<Record<string, string>> } | null
 }
 
-export interface Plan {
+export interface DevPlan {
   readonly places: readonly PlannedNode[]
   readonly secret: DevSecret | null
 }
@@ -44,7 +44,7 @@ const usualAppPort = 3000
 const usualHooksPort = 8080
 const lastPort = 65_535
 
-export async function planCluster(options: DevOptions, hasProgram: boolean, temporary: string): Promise<Plan> {
+export async function planCluster(options: DevOptions, hasProgram: boolean, temporary: string): Promise<DevPlan> {
   const { nodes, port, data, hooks, webhook, probe } = options
   if (probe && webhook === undefined) throw usageError('Cannot use --probe without a listener: add --webhook')
   const sharedUrl = webhook === undefined || webhook.startsWith('/') ? null : webhook
