@@ -9,7 +9,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { compiledPath } from '../../../../scripts/build/compile.ts'
-import { appSecret } from '../../../../scripts/harness/app-secret.ts'
 import { type Client, createClient } from '../../../../src/js/client/client.ts'
 import type { LoopDisk } from '../../../tools/storage/disk/loop-device.ts'
 import type { HistoryFile } from '../history.ts'
@@ -49,7 +48,6 @@ const settings = {
   PEER_SECRET: `peer_${randomBytes(32).toString('base64url')}`,
   API_LISTEN: `0.0.0.0:${apiPort}`,
   API_TOKEN: apiToken,
-  APP_SECRET: appSecret,
   SEGMENT_BYTES: '64KiB',
   MAX_COMMAND_BYTES: '16KiB',
   SNAPSHOT_THRESHOLD: '300',
@@ -59,6 +57,7 @@ const settings = {
 }
 
 const hooksUrl = `http://127.0.0.1:${hooksPort}/raft`
+/** Nothing is signed. Only the sidecar's clock jumps, so its application would refuse the signatures as too old. */
 const receiverSettings: Readonly<Record<Receiver, Readonly<Record<string, string>>>> = {
   hooks: { APP_URL: hooksUrl },
   machine: { APP_URL: hooksUrl },
@@ -100,10 +99,7 @@ export class Machine implements Host {
     this.setClock('+0')
     site.network.connect(this)
     this.#client = this.#takeNextAddress()
-    const own = (path: string) => ({
-      argv: [path, JSON.stringify(this.#setup())] as const,
-      env: { APP_SECRET: appSecret },
-    })
+    const own = (path: string) => ({ argv: [path, JSON.stringify(this.#setup())] as const, env: {} })
     this.sidecar = this.#service('sidecar', () => ({ argv: [this.program, 'run'], env: this.#sidecarSettings() }))
     this.application = this.#service('application', () => own(site.application))
     this.worker = this.#service('worker', () => own(compiledPath('test/real/faults/programs/worker.ts')))

@@ -10,8 +10,8 @@ export function hooks(): Routes {
   const counter = new Counter()
   const position = () => counter.position
   const handle = createHooks({
+    secret: null,
     version: setup.version,
-    deterministic: true,
     digest: () => String(counter.value),
     async apply(command, { index, timestampMs, schedule, version }) {
       await hangOrFail()

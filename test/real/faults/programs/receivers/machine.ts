@@ -16,7 +16,7 @@ type Bank = Awaited<ReturnType<typeof bank.start>>
 const address = { host: '127.0.0.1', port: hooksPort + 1 }
 
 export async function machine(): Promise<Routes> {
-  void serveCustomers(await bank.start({ ...clientOptions, ...address }))
+  void serveCustomers(await bank.start({ ...clientOptions, ...address, secret: null }))
   let position = 0
   history.record('restored', node, { index: position })
   return {
