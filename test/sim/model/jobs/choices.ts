@@ -128,10 +128,20 @@ export function followStarts(
   const mayStall = queue.open.some((job) => occasion.families.awaitsShelving(job))
   const ready = mayStall || occasion.room.mayChangeOrder(queue, starting) ? [] : waiting
   checkOrder(queue, starting, doomed.length === 0 ? ready : [])
+  if (queue.settings.fair && stored !== undefined)
+    for (const job of queue.where(mayBeNew))
+      if (starting.some(({ group }) => turnOf(stored, group) < (job.seen?.sequence ?? 0)))
+        job.placeAfterTurns = queue.nextPlace()
   if (!queue.around.isFair) return []
   settleTakes(queue, starting, ready)
   for (const job of starting) checkWorker(queue, job)
   return starting.filter((job) => isSuspect(job) && !job.run?.isOfLead).map(({ run }) => (run as Run).session)
+}
+
+/** The sequence number of the group's last start in the store. */
+function turnOf({ jobs }: StoredQueue, group: string | null): number {
+  if (group === null) return jobs.turnOfUngrouped
+  return [...jobs.groups.copy()].find(({ name }) => name === group)?.turn ?? Number.POSITIVE_INFINITY
 }
 
 /** The store decides when a delayed job waits, and so when its wish is granted. */

@@ -87,6 +87,8 @@ export interface Job extends Extras {
   awaiting: Awaiting | null
   /** Lower ones have joined the queue or the group earlier. Infinity until the store has chosen it. */
   place: number
+  /** Set if a time-out has added the job after the starts of the same entry. It has not waited during those turns. */
+  placeAfterTurns?: number
   json: string
   /** The data of a done job, while it is kept beside the result. */
   data: string | undefined

@@ -111,7 +111,7 @@ export function checkOrder(queue: ModelQueue, starting: readonly Job[], ready: r
       if (!settings.fair || left.group === job.group)
         queue.demand(rankOf(job) < rankOf(left), 'older jobs start first', left)
       else if (!served.has(left.group)) {
-        const waitsSince = Math.max(left.place, turns.get(left.group) ?? 0)
+        const waitsSince = Math.max(left.place, left.placeAfterTurns ?? 0, turns.get(left.group) ?? 0)
         queue.demand((turns.get(job.group) ?? 0) <= waitsSince, 'every group gets its turn', left)
         if (left.place < job.place) queue.findings.reached('group passed an older job in its turn')
       }
