@@ -301,8 +301,10 @@ export function createClient(options: ClientOptions = {}): Client {
     kv: createKeyValue(caller, transactions, session),
     transaction: (transaction, options) => transactions.run(transaction, options),
     async barrier(options?: BarrierOptions) {
-      const request = requestOf('barrier', 'GET /v1/barrier', options, { ...retried, mode: '?mode', wait: '?wait' })
-      const node = options?.wait === 'applied' ? caller.nodes.first : caller.nodes.ofListener
+      // With a shared listener, any node may answer, so that node must wait for the listener.
+      const given = caller.nodes.ofListener === undefined ? { ...options, wait: options?.wait ?? 'delivered' } : options
+      const request = requestOf('barrier', 'GET /v1/barrier', given, { ...retried, mode: '?mode', wait: '?wait' })
+      const node = given?.wait === 'delivered' ? caller.nodes.ofListener : caller.nodes.first
       return await caller.callRequest<never>({ ...request, node }, options)
     },
     leader: (options) => leader('leader', options),

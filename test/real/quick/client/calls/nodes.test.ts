@@ -81,7 +81,8 @@ test('barrier, isLeader and snapshot never get the answer of another node than t
   for (const sharedListener of [false, true]) {
     const client = connect(t, { url: [...(await deadUrls(1)), alive.url], retryUnreachable: false, sharedListener })
     assert.equal((await client.status()).id, 'serving')
-    for (const call of [client.barrier, client.isLeader, client.snapshot])
+    const barrier = () => client.barrier(sharedListener ? { wait: 'applied' } : {})
+    for (const call of [barrier, client.isLeader, client.snapshot])
       assert.equal((await failure(call())).code, 'unreachable')
   }
 })
@@ -93,6 +94,7 @@ const deliveries: Readonly<Record<string, (client: Client) => Promise<unknown>>>
     Promise.all([1, 2].map((command) => client.propose(command, { wait: 'delivered' }))),
   'a batch': (client) => client.proposeBatch([1, 2], { wait: 'delivered' }),
   'a barrier': (client) => client.barrier({ wait: 'delivered' }),
+  'a plain barrier': (client) => client.barrier(),
 }
 const delivering: Answers = () => ok({ ...applied, results: [applied, applied] })
 
