@@ -1,5 +1,5 @@
-// Users upgrade their nodes first. But a library of this checkout that meets a node of release 0.12 must still be right,
-// or fail loudly.
+// Users upgrade their nodes first. But a library of this checkout that meets a node of release 0.12 must still be
+// right, or fail loudly.
 
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
