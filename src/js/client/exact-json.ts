@@ -99,3 +99,9 @@ export const unroundedJson: Json = {
     sixteenDigits.test(text) && text.match(/\d{16,}/g)?.some(needsBigint) ? whereRounded.parse(text) : JSON.parse(text),
   stringify: exactJson.stringify,
 }
+
+/** Adds the remedy to an error of the application, if a bigint in a command may have caused it. */
+export function withBigintAdvice(message: string): string {
+  const advice = 'By default, a large integer in a command is a bigint: handle that, or give `json: JSON`'
+  return /\b(mix|convert a|serialize a) BigInt/i.test(message) ? `${message}. ${advice}` : message
+}

@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net'
 import { finished } from 'node:stream/promises'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
 import { secretOfEnvironment } from './credential.ts'
-import { type Json, unroundedJson } from './exact-json.ts'
+import { type Json, unroundedJson, withBigintAdvice } from './exact-json.ts'
 import { beginDigestKey, sendDigestLater } from './hooks/background-digest.ts'
 import { readBatch } from './hooks/batch.ts'
 import { closeLast, liftTimeLimit } from './hooks/connections.ts'
@@ -326,7 +326,7 @@ export function createHooks(options: HooksOptions): Hooks {
       if (error instanceof Refusal) reply = problem(error.status, error.message)
       else {
         onError(error)
-        reply = problem(500, error instanceof Error ? error.message : String(error))
+        reply = problem(500, withBigintAdvice(error instanceof Error ? error.message : String(error)))
       }
     }
     if (reply !== null) sendReply(response, reply)

@@ -1,5 +1,7 @@
 // Serves one function both as a handler of the Fetch API and as one of node:http. Every error becomes an answer.
 
+import { withBigintAdvice } from '../client/exact-json.ts'
+
 /** The parts of Node's IncomingMessage that are used, so that the types need no @types/node. */
 interface NodeRequest extends AsyncIterable<Uint8Array> {
   readonly method?: string | undefined
@@ -78,7 +80,7 @@ function answerToError(error: unknown): ListenerAnswer {
   // The node quotes the answer in `status`. A failed connection of Node.js can have a code and no message.
   const { message, code } = Object(error)
   const detail = [message, code, error].find((text) => typeof text === 'string' && text !== '')
-  return { status: 500, body: { detail: detail ?? 'The listener has failed. See its log' } }
+  return { status: 500, body: { detail: withBigintAdvice(detail ?? 'The listener has failed. See its log') } }
 }
 
 function fromFetch(request: Request): SidecarRequest {

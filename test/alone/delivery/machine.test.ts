@@ -159,7 +159,7 @@ describe('results', () => {
     delivery.commit(2)
     await clock.advance(3000)
     delivery.commit(3)
-    await assert.rejects(delivery.snapshotAt(3), /answered command 2 differently/)
+    await assert.rejects(delivery.snapshotAt(3), /answered command 2 differently.*repair --accept/)
     await clock.advance(3000)
     assert.deepEqual([hooks.takeCalls(), events], [['1: 2', 'position'], []])
     log.rules.compare = () => null

@@ -136,6 +136,13 @@ describe('a listener', () => {
     ])
   })
 
+  it('names the option that rounds integers when a bigint makes it fail', async (t) => {
+    silence(t)
+    const body = JSON.stringify(batchOf(0, 1)).replace('"é1"', '9007199254740993')
+    const answer = await send({ ...cache, each: ({ command }) => 1 + command }, signed(body))
+    assert.match(JSON.stringify(answer), /500.*Cannot mix BigInt.*`json: JSON`/)
+  })
+
   const good = signed(batchOf(0, 1))
   const withHeader = (name: string, value: string) => ({ ...good, headers: { ...good.headers, [name]: value } })
   const withCommand = (fields: object) => signed({ after: 0, commands: [{ index: 1, term: 1, timestamp, ...fields }] })

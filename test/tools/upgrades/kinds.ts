@@ -136,7 +136,7 @@ export const kinds: Readonly<Record<string, Kind>> = {
       source: hooksInJavaScript({ result: '1 + command.amount', options: hasStep ? 'json: JSON' : '' }),
       settings: asHooks,
     }),
-    loud: { through: 'the status', says: /Cannot mix BigInt/ },
+    loud: { through: 'the status', says: /Cannot mix BigInt.*`json: JSON`/ },
   },
 
   'a listener in JavaScript that adds a large integer': {
@@ -146,7 +146,7 @@ export const kinds: Readonly<Record<string, Kind>> = {
       source: libraryListener({ name: '1 + command.amount && command.name', options: hasStep ? 'json: JSON' : '' }),
       settings: asListener,
     }),
-    loud: { through: 'the status', says: /Cannot mix BigInt/ },
+    loud: { through: 'the status', says: /Cannot mix BigInt.*`json: JSON`/ },
   },
 
   'hooks in memory that listen in the workers of node:cluster': {
