@@ -36,7 +36,7 @@ type signatureCheck struct {
 	keys [][]byte
 
 	mutex sync.Mutex
-	// snapshotIDs has the ids that have read the state, each with the time at which its signature expires.
+	// snapshotIDs has the ids that have read or replaced the state, each with the time at which its signature expires.
 	snapshotIDs map[string]time.Time
 }
 
@@ -88,6 +88,10 @@ func (s *signatureCheck) check(hook string, header http.Header, content []byte) 
 	if hook == "snapshot" {
 		return s.useOnce(id, signedAt.Add(signatureTolerance))
 	}
+	// A node of release 0.12 retries a restore under the same id.
+	if hook == "restore" {
+		return s.useOnce(id+"."+timestamp, signedAt.Add(signatureTolerance))
+	}
 	return nil
 }
 
@@ -106,7 +110,7 @@ func (s *signatureCheck) matches(head string, content []byte, signatures string)
 	return false
 }
 
-// useOnce keeps the headers in a proxy's log from reading the state.
+// useOnce keeps the headers in a proxy's log from reading or replacing the state.
 func (s *signatureCheck) useOnce(id string, expiry time.Time) error {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()

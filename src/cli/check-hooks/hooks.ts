@@ -216,7 +216,7 @@ export class HookCaller {
    */
   beginRestore({ position, version, sizeBytes, stateBytes = sizeBytes }: RestoreRequest): HookExchange {
     const headers = {
-      ...this.signed(this.#id(`restore-${position}`), Buffer.from(String(position))),
+      ...this.signedFor(`restore-${position}`, Buffer.from(String(position))),
       ...restoreHeaders(position, stateBytes),
       ...(version === null ? {} : { 'raft-version': String(version) }),
     }

@@ -101,6 +101,8 @@ interface OtherOptions extends CapabilityOptions {
    * Reads and writes commands, results and a snapshot that is sent as JSON. By default, an integer is a bigint if a
    * number would change its digits. Any other bigint in the state, such as `5n`, fails the snapshot.
    *
+   * `BigInt(String(id))` gives the exact value of either type.
+   *
    * `JSON` rounds such integers. With `exactJson`, every integer beyond 2^53 is a bigint, and `5n` is restored as `5`.
    * Use the same value on all instances.
    */

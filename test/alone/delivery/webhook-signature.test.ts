@@ -131,7 +131,7 @@ test('each request without a body is signed with a new webhook-id', async () => 
   })
 })
 
-test('a restore is signed with its position instead of its body, and keeps its webhook-id', async () => {
+test('a restore is signed with its position instead of its body, and has a new webhook-id each time', async () => {
   await withApp([newSecret, oldSecret], async ({ webhook, received }) => {
     for (let i = 0; i < 2; i++) {
       const body = (async function* () {
@@ -142,12 +142,12 @@ test('a restore is signed with its position instead of its body, and keeps its w
     for (const request of received) {
       assert.equal(request.line, 'PUT /raft/snapshot')
       assert.equal(request.headers['raft-position'], '41')
-      assert.equal(request.headers['webhook-id'], 'orders-n1-restore-41')
+      assert.match(String(request.headers['webhook-id']), /^orders-n1-restore-41-\d+$/)
       verify(request, oldSecret, '41')
       verify(request, newSecret, '41')
       assert.throws(() => verify(request, oldSecret, '42'), refused)
     }
-    assert.equal(received.length, 2)
+    assert.equal(new Set(received.map(({ headers }) => headers['webhook-id'])).size, 2)
   })
 })
 

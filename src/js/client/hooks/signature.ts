@@ -25,7 +25,7 @@ export type SignedHook = keyof typeof idEnds
 
 export class SignatureCheck {
   readonly #keys: readonly KeyObject[]
-  /** The ids of the requests that have read the state, with their timestamps. */
+  /** The ids of the requests that have read or replaced the state, with their timestamps. */
   readonly #usedIds = new Map<string, string>()
 
   /**
@@ -60,8 +60,10 @@ export class SignatureCheck {
     })
     if (!isSigned) throw new Refusal(401, 'The signature does not match the secret')
     if (!idEnds[hook].test(id)) throw new Refusal(401, 'The signature is for another hook')
-    // A node repeats the id of a batch or a restore when it retries, but never that of a snapshot.
+    // Otherwise the headers in a proxy's log could read or replace the state.
     if (hook === 'snapshot') this.#useOnce(id, timestamp)
+    // A node of release 0.12 retries a restore under the same id.
+    if (hook === 'restore') this.#useOnce(`${id}.${timestamp}`, timestamp)
   }
 
   #useOnce(id: string, timestamp: string): void {

@@ -45,7 +45,7 @@ class Signatures:
             raise ValueError("Cannot use this secret: give whsec_ and base64, or leave it out")
         self._keys = [base64.b64decode(text.removeprefix("whsec_") + "==") for text in texts]
         self._snapshot_ids: dict[str, int] = {}
-        """The ids that have read the state, each with the time at which its signature expires."""
+        """The ids that have read or replaced the state, each with the time at which its signature expires."""
         self._lock = threading.Lock()
 
     def check(self, hook: str, headers: Message, content: bytes) -> None:
@@ -65,9 +65,12 @@ class Signatures:
             raise Refusal(401, "The signature is for another hook")
         if hook == "snapshot":
             self._use_once(name, int(moment) + _TOLERANCE)
+        # A node of release 0.12 retries a restore under the same id.
+        if hook == "restore":
+            self._use_once(f"{name}.{moment}", int(moment) + _TOLERANCE)
 
     def _use_once(self, name: str, expiry: int) -> None:
-        """Otherwise, the headers in a proxy's log could read the state."""
+        """Otherwise, the headers in a proxy's log could read or replace the state."""
         with self._lock:
             if name in self._snapshot_ids:
                 raise Refusal(401, "The signature has already been used")

@@ -105,7 +105,7 @@ const LeadershipRequest = Type.Object({
 })
 
 const signatureHeaders = {
-  'webhook-id': 'Name of the message. It stays the same when the message is sent again.',
+  'webhook-id': 'Name of the message. It stays the same when a batch or a change of leadership is sent again.',
   'webhook-timestamp': 'Time of the signature in Unix seconds. Refuse a message that is more than five minutes off.',
   'webhook-signature':
     'One or more signatures, separated by spaces. Each is `v1,` and the base64 of an HMAC-SHA256 over `webhook-id.webhook-timestamp.body`. Its key is the base64 in APP_SECRET after `whsec_`. Accept the message if one signature is valid.',

@@ -115,6 +115,7 @@ for (const [name, skip, build] of languages) {
       for (const [id, status] of Object.entries({ 'position-7': 401, 'restore-7': 204 })) {
         const headers = { 'raft-position': '7', ...signedHeaders(id, '7', right) }
         assert.equal(await statusOf(`${url}/snapshot`, { method: 'PUT', headers, body: '{}' }), status)
+        assert.equal(await statusOf(`${url}/snapshot`, { method: 'PUT', headers, body: '{}' }), 401)
       }
       const body = '{"after":1,"commands":[]}'
       for (const [id, status] of Object.entries({ 'position-7': 401, '2-3': 409, 'probe-1': 409 })) {

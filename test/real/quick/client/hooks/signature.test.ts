@@ -152,14 +152,14 @@ it('a signature is valid only for the hook that its id names', async (t) => {
   assert.equal((await served.send('POST', '/apply', signed(batch(1, []), { name: 'probe-1' }))).status, 409)
 })
 
-it('the headers of a snapshot read the state once, and a restore may be sent again', async (t) => {
+it('the headers of a snapshot read the state once, and those of a restore replace it once', async (t) => {
   const served = await serve(t, allHooks)
   const statuses: number[] = []
   for (const name of ['snapshot-1', 'snapshot-2', 'snapshot-1'])
     statuses.push((await served.send('POST', '/snapshot', signed('', { name }))).status)
   const headers = { ...signed('9', { name: 'restore-9' }).headers, 'raft-position': '9' }
   for (const body of ['1', '1']) statuses.push((await served.send('PUT', '/snapshot', { headers, body })).status)
-  assert.deepEqual(statuses, [200, 200, 401, 204, 204])
+  assert.deepEqual(statuses, [200, 200, 401, 204, 401])
 })
 
 it('signatures are not checked with the secret null', async (t) => {
