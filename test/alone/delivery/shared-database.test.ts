@@ -39,6 +39,15 @@ test('delivery stops at the third time that the position passes what this node h
   assert.deepEqual([hooks.calls, delivery.appliedIndex, confirmation.state], [['position'], 5, 'pending'])
 })
 
+test('a proxy that repeats one batch in a hundred never stops delivery', async () => {
+  const kit = await setUpAt(1)
+  for (let time = 1; time <= 4; time++) {
+    await commitNext(kit, outrun(kit.hooks))
+    for (let count = 0; count < 100; count++) await commitNext(kit)
+  }
+  assert.deepEqual([kit.delivery.appliedIndex, kit.delivery.blocked], [405, null])
+})
+
 test('batches whose answers were lost never stop delivery', async () => {
   const kit = await setUpAt(1)
   const { hooks, delivery } = kit

@@ -12,10 +12,13 @@ import type { Stage } from './state.ts'
  * of the node's last run. A database that other instances write does it again and again.
  */
 const maxJumps = 2
+/** The count starts again after this many batches, because a proxy that repeats a batch causes a jump too. */
+const calmBatches = 100
 
 const sharedDatabase =
   'The application has repeatedly had commands that this node has not sent, so instances share a database, and hooks can apply a command twice. ' +
-  'Change to a listener (APP_WEBHOOK_URL), or give each instance its own database and restart this node'
+  'Change to a listener (APP_WEBHOOK_URL), or give each instance its own database and restart this node. ' +
+  'If a proxy repeats requests to the hooks instead, turn that off, and restart this node'
 
 export class Locator {
   #hasFailed = false
@@ -32,6 +35,7 @@ export class Locator {
   #sentThrough = 0
   /** How often the position has passed `#sentThrough` while commands flowed. */
   #jumps = 0
+  #batchesSinceJump = 0
 
   constructor(parts: DeliveryParts) {
     this.#parts = parts
@@ -49,6 +53,7 @@ export class Locator {
 
   acknowledged(nowMs: number): void {
     this.#answeredMs = nowMs
+    if (++this.#batchesSinceJump === calmBatches) this.#jumps = 0
   }
 
   /** Records a batch that the application may have applied, also if its answer was lost. */
@@ -95,7 +100,10 @@ export class Locator {
     }
     // After a start or an outage, an operator may have given the application a copy of another instance's state.
     const wasFlowing = before.type === 'current' || before.type === 'refilling'
-    if (wasFlowing && position > Math.max(at.appliedIndex, this.#sentThrough)) this.#jumps++
+    if (wasFlowing && position > Math.max(at.appliedIndex, this.#sentThrough)) {
+      this.#jumps++
+      this.#batchesSinceJump = 0
+    }
     if (this.#jumps > maxJumps) {
       state.pause(failed('shared', sharedDatabase, pollMs))
       return false
