@@ -219,6 +219,25 @@ test('nearly full disks keep the commands while all listeners are down, and refu
     propose(scene, follower)
   }))
 
+test('a leader whose disk is nearly full of untaken commands also refuses forwarded ones, but takes keys', () =>
+  play((scene, ...hosts) => {
+    const [leader, follower] = hosts
+    leader.disk.isNearlyFull = true
+    for (const { listener } of hosts) listener.isDown = true
+    scene.run(12_000)
+    let refusal: ProposalError | undefined
+    for (let count = 0; refusal === undefined && count < 100; count++) {
+      scene.result(follower.node?.proposeCommitted(command(), 5000).catch((error) => (refusal = error)))
+      scene.run(200)
+    }
+    assert.deepEqual([refusal?.code, refusal?.outcome], ['storage-full', 'not_applied'])
+    assert.match(String(refusal), /no listener has taken/)
+    scene.result(scene.write(follower))
+    follower.listener.heal()
+    scene.run(10_000)
+    propose(scene, follower)
+  }))
+
 test('a nearly full disk that has dropped the last taken command still delivers the next one', () =>
   play((scene, ...hosts) => {
     const [leader, , lagging] = hosts

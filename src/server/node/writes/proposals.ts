@@ -178,9 +178,11 @@ export class Proposals implements Duty {
       const sentence = 'Cannot take another proposal: the leader has too many uncommitted entries. Try again later'
       this.#outcomes.refuse(pending, 'too-many-proposals', sentence)
     } else if (reason === 'storage-full') {
-      const sentence =
-        'Cannot take another proposal: the disk of the leader is full, and no voter with free space can take over. Free some space'
-      this.#outcomes.refuse(pending, 'storage-full', sentence)
+      const why =
+        this.#core.store.listeners.members.length === 0
+          ? 'the disk of the leader is full, and no voter with free space can take over. Free some space'
+          : 'the disk of the leader is full, or nearly full of commands that no listener has taken. Free some space, or start a listener'
+      this.#outcomes.refuse(pending, 'storage-full', `Cannot take another proposal: ${why}`)
     } else this.#queue(pending, nowMs)
   }
 

@@ -246,14 +246,17 @@ export class Routing implements Duty {
    */
   #propose(proposals: readonly Proposal[], nowMs: number, message: ForwardedProposals | null): void {
     const { raft } = this.#core
-    const { currentTerm: term, proposalRefusal } = raft
+    const { currentTerm: term } = raft
+    const refusesOnlyCommands = raft.proposalRefusal === null && this.#listeners.whyRefusing !== null
+    const proposalRefusal = refusesOnlyCommands ? 'storage-full' : raft.proposalRefusal
     const { fresh, again, repeats } = this.#keys.separate(term, proposals)
     this.#answerRepeats(repeats, nowMs, message)
     if (proposalRefusal === null) {
       this.#append(fresh, again, nowMs, message)
       return
     }
-    const isAllowed = (proposal: Proposal) => proposalRefusal === 'storage-full' && freesSpace(proposal)
+    const isAllowed = (proposal: Proposal) =>
+      refusesOnlyCommands ? proposal.kind === 'store' : proposalRefusal === 'storage-full' && freesSpace(proposal)
     const repeated = new Set(repeats.map(({ proposal }) => proposal))
     const unknown = proposals.filter((proposal) => !repeated.has(proposal))
     const firstRefused = unknown.findIndex((proposal) => !isAllowed(proposal))
