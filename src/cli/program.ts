@@ -337,7 +337,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
 
   timed('skip', 'skip a command that applications reject, on every node')
     .argument('<index>', 'the index of the command, as status shows it', parseIndex)
-    .option('--force', 'skip the command even if hooks have applied it or a member does not answer')
+    .option('--force', 'skip the command even if hooks or a listener have taken it, or a member does not answer')
     .addOption(
       new Option('--strict', 'refuse if a listener has taken the command, or may have, which is the default').conflicts(
         'force',

@@ -43,6 +43,8 @@ export type CreateListenerOptions = {
       /**
        * For a cache. Called for each command, in order. A command can arrive again, even while its first call still
        * runs. If `each` throws, the node sends the whole batch again, and later commands wait.
+       *
+       * Only one process gets each command. So workers that share a port must not each have a cache of their own.
        */
       readonly each: (command: ListenerCommand) => unknown
       /** Required with `each`. Called when commands have left the log undelivered. Drop the whole cache. */

@@ -32,7 +32,8 @@ export function signatureVerifier(secret: unknown): (request: SidecarRequest) =>
 /** One string may hold several secrets, separated by spaces, line breaks or commas. No message shows a secret. */
 function readSecrets(secret: unknown) {
   const secrets = String(secret ?? '').match(/[^\s,]+/g) ?? []
-  const remedy = "Set APP_SECRET to the node's APP_SECRET, or give that as `secret`"
+  const remedy =
+    "Set APP_SECRET to the node's APP_SECRET, which begins with whsec_, or give that as `secret`. `dev --webhook` sets it"
   if (secrets.length === 0) throw new TypeError(`\`secret\` is missing. ${remedy}`)
   return secrets.map((each) => {
     const base64 = /^whsec_([A-Za-z0-9+/]{2,})={0,2}$/.exec(each)?.[1]

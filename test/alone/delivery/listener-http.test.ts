@@ -144,6 +144,8 @@ for (const [kind, send] of Object.entries<(response: ServerResponse) => void>({
   'a web page': (response) => response.end(`<!DOCTYPE html>${page}`),
   'a web page after comments': (response) =>
     response.end(`\ufeff\r\n<?xml ?><!--[if IE]> ${'x'.repeat(3000)} -->\n${page}`),
+  'an error page of PHP': (response) => response.end('<br />\n<b>Fatal error</b>: Shopfront has no database'),
+  'the shell of an application': (response) => response.end('<div id="root">Shopfront</div>'),
   'a web page that is too long to read': (response) => response.end(`${page}${' '.repeat(3_000_000)}`),
   'a web page that breaks off': (response) => response.write(page, () => response.destroy()),
 }))

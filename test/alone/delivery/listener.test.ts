@@ -12,7 +12,7 @@ import { command, commands, recordLog } from './kit.ts'
 import { type Answer, setUp, strictAt } from './listener-kit.ts'
 
 test('any 2xx other than a web page acknowledges a batch, and a restart continues after it', async () => {
-  for (const answer of [[200, '{"ok":true}'], [201, '<p>Saved</p>'], [202], [204]] as const) {
+  for (const answer of [[200, '{"ok":true}'], [201, '<saved/>'], [202], [204]] as const) {
     const { log, route, start } = setUp()
     route.answer = () => answer
     await (await start()).close()

@@ -67,10 +67,13 @@ const maxPreambleLength = 16 * 1024
 /** What may precede the first tag of a page: spaces, comments, and the declaration of XML. */
 const preamble = /^(?:\s|<!--[\s\S]*?-->|<\?xml[^>]*>)*/
 
+/** The tags by which browsers recognise HTML, and `meta`. An error page of PHP begins with `<br />`. */
+const firstTag = /^<(!doctype\s+html|html|head|body|meta|title|script|style|iframe|h1|div|font|table|a|b|br|p)[\s/>]/i
+
 /** Whether a 2xx begins as a page of HTML. Its content type proves nothing: Express sends any text as HTML. */
 export function isWebPage({ status, body }: HookAnswer): boolean {
   if (!body || status < 200 || status >= 300) return false
-  return /^<(!doctype\s+html|html|head|body)[\s>]/i.test(body.slice(0, maxPreambleLength).replace(preamble, ''))
+  return firstTag.test(body.slice(0, maxPreambleLength).replace(preamble, ''))
 }
 
 /**
