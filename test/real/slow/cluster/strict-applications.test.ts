@@ -155,5 +155,5 @@ test('a listener is blamed on a command only after it has taken another one', as
   await until('several attempts', () => attempts > 4)
   assert.doesNotMatch(await shows(/answered 400.*APP_HEADERS/), /skip|stops at/)
   refused = /poison/
-  await shows(new RegExp(`skip ${await propose('poison')} `))
+  await shows(new RegExp(`skip ${await propose('poison')}\``))
 })
