@@ -30,7 +30,7 @@ export const nodeReadsBugs: readonly PlantedBug[] = [
       'read before the application has shown what it holds',
       'server/node/reads/reads.ts',
       'if (delivery === null) return\n',
-      'if (delivery !== undefined) return\n',
+      'if (delivery === null || index >= 0) return\n',
     ),
     directed:
       'test/alone/node/whole/reads/reads.test.ts: a barrier waits until the application has confirmed its state, and has applied again what it lost',
