@@ -61,7 +61,7 @@ test('an idle listener that takes probes gets no call without a health check', a
   assert.deepEqual(route.calls, ['0: 1 2 4 5 6'])
 })
 
-test('a probe names the last delivered entry if that is no command, and otherwise entry 1', async () => {
+test('a probe names the last delivered entry if that is not a command, and otherwise entry 1', async () => {
   const named: number[] = []
   const saved = database(6)
   const { log, clock, listener, commit } = await afterProbes((request) => {

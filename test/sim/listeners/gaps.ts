@@ -90,7 +90,7 @@ export class Gaps implements Watcher {
     this.#dropped(id, index)
   }
 
-  /** A nearly full disk is no reason to drop a command that no listener has taken. */
+  /** Even on a nearly full disk, a node must keep each command that no listener has taken. */
   #checkTaken(id: NodeId, index: number): void {
     const { members, invariants, aftermath, world, profile } = this.#site
     if (profile.listener === null || aftermath.hasBegun) return

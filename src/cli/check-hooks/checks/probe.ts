@@ -17,7 +17,7 @@ export const probe: Check = {
       throw error instanceof Failure ? new Skip(`the application no longer accepts commands: ${error.message}`) : error
     })
     try {
-      // A probe's `after` is no command's index. It can be below the position, or above it.
+      // A probe's `after` is never the index of a command. It can be below the position, or above it.
       log.leaveOut(1)
       const first = await sendProbe(subject, 1, '')
       const second = await sendProbe(subject, log.lastIndex + 1, '"missed":true,')

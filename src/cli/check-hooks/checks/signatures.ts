@@ -87,7 +87,7 @@ export const signatures: readonly Check[] = [
         )
       const headers = hooks.signedFor('snapshot')
       await hooks.snapshotAs(headers)
-      // Hooks in many processes would need a table of ids, so this is no failure.
+      // Hooks in many processes would need a table of ids, so this only gives advice.
       if ((await hooks.snapshotAs(headers)) === 401) return undefined
       return 'a logged request for a snapshot can be repeated for five minutes: accept its webhook-id only once'
     },
