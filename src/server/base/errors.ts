@@ -25,7 +25,7 @@ export type ProposalErrorCode =
   | 'storage-full'
   /** This node's application is out of service, because it differs from the majority of the instances. */
   | 'set-aside'
-  /** The command needs an application version that is not in force yet. */
+  /** The command needs a version of the application or of the cluster that is not in force yet. */
   | 'upgrade-pending'
 
 /** An error whose code names the condition. */

@@ -1,6 +1,7 @@
 // The snapshots of a fake disk, in memory. Tests can delay each operation or make it fail.
 
 import { crc32 } from 'node:zlib'
+import { floorVersion } from '../../../src/common/cluster-version.ts'
 import { exitCodes, FatalError, InvalidSnapshotError } from '../../../src/server/base/errors.ts'
 import type { CheckStore, IncomingSnapshot, SnapshotFile, StoredSnapshot } from '../../../src/server/node/ports.ts'
 import type { SnapshotMetadata } from '../../../src/server/raft/snapshot.ts'
@@ -234,9 +235,10 @@ class FakeIncoming implements IncomingSnapshot {
   }
 }
 
-/** An empty store. */
+/** An empty store at the floor. */
 export function emptyStore({ clusterTimeMs }: SnapshotMetadata): string {
-  return `raft-sidecar-store 1 ${JSON.stringify({ clusterTimeMs, maxKeys: 250_000, version: 0 })}\nend 1\n`
+  const head = { clusterTimeMs, maxKeys: 250_000, version: floorVersion }
+  return `raft-sidecar-store 1 ${JSON.stringify(head)}\nend 1\n`
 }
 
 /**

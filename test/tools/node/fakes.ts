@@ -1,5 +1,6 @@
 // Fake ports of a node, which do nothing until the test tells them to.
 
+import { floorVersion } from '../../../src/common/cluster-version.ts'
 import type { NodeOptions } from '../../../src/server/node/node.ts'
 import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
 import type {
@@ -36,7 +37,7 @@ export const testSettings: Pick<
   'raft' | 'snapshots' | 'limits' | 'discovery' | 'version' | 'release' | 'settings'
 > = {
   discovery: { founding: { digest: '00', after: { index: 0, term: 0 } }, addresses: [] },
-  version: 0,
+  version: floorVersion,
   release: '0.4.0',
   settings: { HEARTBEAT_INTERVAL_MS: '300' },
   raft: {
@@ -312,7 +313,7 @@ export class FakeTransport implements Transport {
           connected: this.connected.has(id),
           appUrl: `http://${id}.test`,
           hasApplication,
-          version: this.versions.get(id) ?? 0,
+          version: this.versions.get(id) ?? floorVersion,
           refusal: null,
         }
       })

@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { setImmediate as microtasksDone } from 'node:timers/promises'
+import { floorVersion } from '../../../src/common/cluster-version.ts'
 import type { FatalError } from '../../../src/server/base/errors.ts'
 import type { MemberReport } from '../../../src/server/node/contract.ts'
 import { createNode, type NodeOptions, type RaftNode } from '../../../src/server/node/node.ts'
@@ -14,6 +15,8 @@ import type { Configuration } from '../../../src/server/raft/configuration.ts'
 import { type Entry, type EntryId, type EntryTimes, isCommand, type NodeId } from '../../../src/server/raft/entry.ts'
 import type { AppendEntries } from '../../../src/server/raft/messages.ts'
 import type { Recovered } from '../../../src/server/raft/work.ts'
+import { encodeStoreCommand } from '../../../src/server/store/command.ts'
+import type { Store } from '../../../src/server/store/store.ts'
 import { appendEntries, encodeEntry, founding, logOf } from '../raft/kit/entries.ts'
 import { testTimings } from '../raft/kit/test-node.ts'
 import { report } from '../statuses.ts'
@@ -44,6 +47,8 @@ export interface KitSetup {
   readonly beginning?: NodeOptions['beginning']
   /** The newest cluster version that the node supports. */
   readonly version?: number
+  /** The cluster version of the store before the first entry, unless `snapshot` is set. The default is the floor. */
+  readonly storeVersion?: number
   readonly snapshots?: Partial<NodeOptions['snapshots']>
   readonly raft?: Partial<NodeOptions['raft']>
   readonly limits?: Partial<NodeOptions['limits']>
@@ -103,7 +108,8 @@ export class NodeKit {
       observer: { event: (event) => this.events.push(event) },
       raft: { ...testSettings.raft, ...setup.raft },
       snapshots: { ...testSettings.snapshots, ...setup.snapshots },
-      limits: { ...testSettings.limits, ...setup.limits },
+      // An empty store has no limit, so a leader appends no entry to set one.
+      limits: { ...testSettings.limits, maxStoreBytes: Number.MAX_SAFE_INTEGER, ...setup.limits },
       version: setup.version ?? testSettings.version,
       release: testSettings.release,
       settings: testSettings.settings,
@@ -112,6 +118,7 @@ export class NodeKit {
       appUrl: 'http://n1.test',
       onFatal: (error) => this.fatal.push(error),
     })
+    beginAtVersion(this.node.store, setup.storeVersion ?? floorVersion)
   }
 
   /** More turns in a row count as an endless loop. */
@@ -220,6 +227,14 @@ export class NodeKit {
   get lastIndex(): number {
     return this.node.status().lastIndex
   }
+}
+
+/** Raises an empty store to this version without using up an index, so that a test's log needs no entry for it. */
+export function beginAtVersion(store: Store, version: number): void {
+  const payload = encodeStoreCommand({ op: 'version', version })
+  const unset = { term: 0, origin: 0, sequence: 0, key: null, traceparent: null }
+  store.apply(encodeEntry({ ...unset, ...timesAt(0), index: 1, kind: 'store', payload }))
+  Object.assign(store.now, { index: 0 })
 }
 
 /** What the disk holds at the start. */

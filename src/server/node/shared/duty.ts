@@ -6,7 +6,7 @@
 export interface Duty {
   /**
    * `leader`: a leader that a quorum confirms. `ready leader`: its store has also applied the first entry of its term,
-   * and so knows all that earlier leaders have done.
+   * and so knows all that earlier leaders have done, and has reached the floor of the cluster versions.
    */
   readonly runsOn: 'every node' | 'leader' | 'ready leader'
   /**

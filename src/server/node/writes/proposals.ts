@@ -2,6 +2,7 @@
 // process id (`origin`) and `sequence`. A proposal that repeats an idempotency key gets the answer of the first entry
 // with that key.
 
+import { floorVersion } from '../../../common/cluster-version.ts'
 import type { ProposalError, ProposalErrorCode } from '../../base/errors.ts'
 import type { Entry, EntryId, Proposal } from '../../raft/entry.ts'
 import type { KeyedCommand } from '../../store/idempotency-table.ts'
@@ -22,7 +23,10 @@ import { firstWithKey, knownResult } from './known-results.ts'
 import { Outcomes } from './outcomes.ts'
 import { type LineOrder, type OnAnswer, type Pending, PendingProposals } from './pending.ts'
 
-type Uses = CoreWith<'gate' | 'listenerDelays' | 'origin' | 'store' | 'wakeBy', 'delivery' | 'listener'>
+type Uses = CoreWith<
+  'gate' | 'isBelowFloor' | 'listenerDelays' | 'origin' | 'store' | 'wakeBy',
+  'delivery' | 'listener'
+>
 
 const snapshotSentence = 'the command may be among the entries that a snapshot has replaced'
 const connectionSentence = 'the command may be in the log, because the connection to the leader was lost'
@@ -147,8 +151,8 @@ export class Proposals implements Duty {
   }
 
   /**
-   * Records that this node leads, although its log accepts no more entries at the moment. Queued proposals then do not
-   * time out for lack of a leader.
+   * Records that a leader is known, although it cannot get proposals at the moment. Queued proposals then do not time
+   * out for lack of a leader.
    */
   leaderIsBusy(nowMs: number): void {
     this.#leaderSeenMs = nowMs
@@ -408,20 +412,36 @@ export class Proposals implements Duty {
       const { stage, deadlineMs } = pending
       const sinceMs = stage.state === 'queued' ? stage.sinceMs : Number.POSITIVE_INFINITY
       const earlierError = stage.state === 'queued' ? (pending.batch?.failureBefore(pending) ?? null) : null
+      const hasLeader = this.#leaderSeenMs >= sinceMs && nowMs - this.#leaderSeenMs < raft.electionTimeoutMaxMs
+      const isHalfOver = nowMs - sinceMs >= (deadlineMs - sinceMs) / 2
       if (earlierError !== null) this.#outcomes.refuseAfter(pending, earlierError)
+      else if (this.#core.isBelowFloor && hasLeader && isHalfOver) this.#refuseBelowFloor(pending)
       else if (nowMs >= deadlineMs && stage.state === 'committed' && pending.wait === 'delivered' && listener)
         this.#outcomes.undelivered(pending, this.#core.listenerDelays.timedOut(listener, stage.command.index, nowMs))
       else if (nowMs >= deadlineMs || nowMs - Math.max(sinceMs, this.#leaderSeenMs) >= raft.electionTimeoutMaxMs) {
         const silentMs = nowMs - (delivery?.unanswered?.sinceMs ?? nowMs)
         if (stage.state === 'committed' && pending.kind !== 'store' && silentMs >= minStarvedMs) this.starvedMs = nowMs
         this.#outcomes.late(pending, appliedIndex)
-      } else if (this.#leaderSeenMs > sinceMs && nowMs - sinceMs >= (deadlineMs - sinceMs) / 2) {
+      } else if (this.#leaderSeenMs > sinceMs && isHalfOver) {
         // Refuse a proposal that has spent half of its timeout in the queue, because the commit needs the other half. A
         // client that is refused now knows that its command was not applied.
         const sentence = 'Cannot propose: the leader is still busy with earlier commands. Try again later'
         this.#outcomes.refuse(pending, 'too-many-proposals', sentence)
       }
     }
+  }
+
+  /** Refuses a proposal that has waited too long for the store to reach the floor. */
+  #refuseBelowFloor(pending: Pending): void {
+    const { gate, store } = this.#core
+    // A store that still replays its log, or waits for a snapshot, says nothing about the cluster's version.
+    if (gate.mayBeOutdated) {
+      const sentence = 'Cannot propose: this node is starting, and its store has not caught up yet. Try again later'
+      this.#outcomes.refuse(pending, 'shutting-down', sentence)
+      return
+    }
+    const sentence = `Cannot propose: the cluster is at version ${store.version}, and this node needs version ${floorVersion}. \`raft-sidecar status\` says which member holds it back`
+    this.#outcomes.refuse(pending, 'upgrade-pending', sentence)
   }
 
   /** The node is stopping: refuses all proposals that no leader has received. */
