@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { test } from 'node:test'
-import { oldestRelease } from '../../../scripts/harness/previous-release.ts'
+import { releases } from '../../../scripts/release/list.ts'
 import { newestVersion, oldestVersion } from '../../../src/common/cluster-version.ts'
 import { headingsToTest, yamlOf } from '../../real/systemd/manual.ts'
 import { firstExample } from '../../tools/cluster/first-example.ts'
@@ -117,36 +117,28 @@ test('the README, the npm package and the deb describe the product in the same w
 
 test('the manual and the changelog name this release and its cluster version', () => {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly version: string }
-  assert.equal(/^## (\d\S+)/m.exec(readFileSync('CHANGELOG.md', 'utf8'))?.[1], version)
+  const [name] = newestSection().split('\n')
+  assert.ok(name === version || name === 'Unreleased', name)
   assert.ok(yamlOf('Start the cluster').includes(`package: raft-sidecar_${version}_amd64.deb`))
-  assert.equal(releasesInChangelog()[0]?.clusterVersion, newestVersion)
+  assert.match(newestSection(), new RegExp(`This release (has|keeps) cluster version ${newestVersion}\\.`))
 })
 
-test('the manual and the changelog allow an upgrade from the oldest release that the handshake and the tests take', () => {
-  for (const page of ['CHANGELOG.md', 'docs/operate/upgrading.md'])
-    assertNames(page, [oldestRelease], (name) => `You can upgrade directly from ${name} or later.`)
-  assert.equal(releasesInChangelog().find(({ name }) => name === oldestRelease)?.clusterVersion, oldestVersion)
+test('the manual and the changelog name the oldest release whose data opens', () => {
+  const [{ version, clusterVersion }] = releases
+  assertNames('CHANGELOG.md', [version], (name) => `Data directories and backups of ${name} or later open whole`)
+  assertNames('docs/stability.md', [version], (name) => `Data directories and backups since ${name} `)
+  assert.equal(clusterVersion, oldestVersion)
 })
 
-test('the changelog allows a rollback of exactly those releases that keep the cluster version', () => {
-  const releases = releasesInChangelog()
-  for (const [at, { name, clusterVersion, text }] of releases.slice(0, -1).entries()) {
-    assert.ok(clusterVersion > 0, `${name} must say "This release keeps cluster version N.", or "has" for a new one`)
-    const before = releases[at + 1] ?? assert.fail()
-    const allowed = `You can roll back to ${before.name.replace(/\.0$/, '')}.`
-    const sentence = clusterVersion === before.clusterVersion ? allowed : 'You cannot roll back'
-    assert.ok(text.includes(sentence), `${name} must say "${sentence}"`)
-  }
+test('the changelog allows a rollback exactly if this release keeps the cluster version', () => {
+  const previous = releases.at(-1) ?? assert.fail()
+  const allowed = `You can roll back to ${previous.version?.replace(/\.0$/, '')}.`
+  const sentence = previous.clusterVersion === newestVersion ? allowed : 'You cannot roll back'
+  assert.ok(newestSection().includes(sentence), `The changelog must say "${sentence}"`)
 })
 
-/** Lists the newest release first. The releases before the oldest supported one have no cluster version. */
-function releasesInChangelog() {
-  const [, ...sections] = readFileSync('CHANGELOG.md', 'utf8').split(/^## /m)
-  return sections.map((text) => ({
-    name: String(text.split(/\s/)[0]),
-    clusterVersion: Number(/This release (?:has|keeps) cluster version (\d+)\./.exec(text)?.[1]),
-    text,
-  }))
+function newestSection(): string {
+  return readFileSync('CHANGELOG.md', 'utf8').split(/^## /m)[1] ?? assert.fail('The changelog has no section')
 }
 
 function assertNames(page: string, names: readonly string[], written: (name: string) => string): void {

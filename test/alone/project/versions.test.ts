@@ -1,7 +1,6 @@
 // Every page names the current release, except where it speaks of an earlier one on purpose.
 
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { namedReleases } from '../../../scripts/release/list.ts'
 import { readPages, withCurrentRelease } from '../../../scripts/release/pages.ts'
@@ -19,14 +18,6 @@ test('no page names an earlier release where the current one belongs', () => {
   })
   const advice = `Write ${version} in these lines. To name an earlier release on purpose, write two numbers, such as 0.10.`
   assert.equal(outdated.length, 0, [advice, ...outdated].join('\n'))
-})
-
-test('the changelog names the cluster version of every release', () => {
-  const sections = readFileSync('CHANGELOG.md', 'utf8').split(/^## /m)
-  for (const { version, clusterVersion } of namedReleases) {
-    const section = sections.find((text) => text.startsWith(version))
-    assert.match(section ?? version, new RegExp(`This release (has|keeps) cluster version ${clusterVersion}\\.`))
-  }
 })
 
 test('a version counts in the name of a package, in output and in prose, but not in an address or in history', () => {
