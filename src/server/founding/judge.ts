@@ -44,7 +44,6 @@ export function judge(own: EmptyNode, heard: ReadonlyMap<string, Heard>, unixMs:
 
   const founders: Record<string, string> = { [own.name]: own.incarnation }
   const clocks = [unixMs]
-  let beginsLater = true
   const obstacles: FoundingObstacle[] = []
   for (const [place, answer] of heard) {
     const why = obstacleTo(own, place, answer)
@@ -52,7 +51,6 @@ export function judge(own: EmptyNode, heard: ReadonlyMap<string, Heard>, unixMs:
     if (why !== null || answer.type !== 'waiting') continue
     founders[place] = answer.incarnation
     clocks.push(answer.unixMs)
-    beginsLater &&= answer.beginsLater
   }
   // The names in JOIN may have only the address of this node, for example while the others are not in the DNS yet.
   if (own.membersDigest === null && obstacles.length === 0)
@@ -60,7 +58,7 @@ export function judge(own: EmptyNode, heard: ReadonlyMap<string, Heard>, unixMs:
   const [founder = own.name] = Object.keys(founders).sort()
   const mayFound = own.membersDigest !== null && obstacles.length === 0 && founder === own.name
   if (!mayFound) return { kind: 'wait', for: obstacles, founder }
-  return { kind: 'found', founders, after: beginsLater ? beginningAfter(noEntry, agreedUnixMs(clocks)) : noEntry }
+  return { kind: 'found', founders, after: beginningAfter(noEntry, agreedUnixMs(clocks)) }
 }
 
 /** Why no cluster can be founded together with the node at this place, or null. */

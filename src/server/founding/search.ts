@@ -176,7 +176,7 @@ export class ClusterSearch {
     const membersDigest = this.#hasCluster ? null : this.#own.membersDigest
     const unixMs = this.#options.unixMs()
     const own = { name: this.#own.name, incarnation: shown, membersDigest }
-    return { type: 'waiting', ...own, unixMs, freeBytes, beginsLater: true }
+    return { type: 'waiting', ...own, unixMs, freeBytes }
   }
 
   /**

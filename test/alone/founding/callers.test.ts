@@ -29,7 +29,6 @@ const empty = (name: string): NodeAnswer =>
     membersDigest: null,
     unixMs: 0,
     freeBytes: 0,
-    beginsLater: true,
   }) as const
 const introduction = (name: string) =>
   ({ cluster: 'c', name, incarnation: `of ${name}`, peerAddress: `${name}:1`, wantsToJoin: false }) as const

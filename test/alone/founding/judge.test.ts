@@ -9,7 +9,7 @@ import { beginningAfter } from '../../../src/server/raft/beginning.ts'
 const own: EmptyNode = { name: 'n1', incarnation: 'i1', membersDigest: 'm' }
 
 const nowMs = Date.UTC(2027, 0)
-const resources = { unixMs: nowMs, freeBytes: 0, beginsLater: true }
+const resources = { unixMs: nowMs, freeBytes: 0 }
 
 function waiting(name: string, change: Partial<WaitingNode> = {}): Heard {
   return { type: 'waiting', name, incarnation: `i${name[1]}`, membersDigest: 'm', ...resources, ...change }
@@ -82,15 +82,6 @@ test('one wrong clock does not change where the cluster begins, and neither does
     assert.deepEqual(founded(wrong, nowMs, nowMs), expected)
   }
   assert.deepEqual(founded(0, nowMs), expected)
-})
-
-test('a cluster with a node of version 0.4 begins at 0', () => {
-  const heard = new Map([
-    ['n2', waiting('n2')],
-    ['n3', waiting('n3', { beginsLater: false })],
-  ])
-  const decision = judge(own, heard, nowMs)
-  assert.deepEqual(decision.kind === 'found' && decision.after, { index: 0, term: 0 })
 })
 
 test('a node without MEMBERS never founds a cluster', () => {

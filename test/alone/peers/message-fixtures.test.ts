@@ -1,4 +1,4 @@
-// This version must understand every message of the previous release. Files of older releases may be removed.
+// This version must understand every message of the previous release. Remove the files of versions below the floor.
 
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'

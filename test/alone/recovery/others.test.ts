@@ -21,7 +21,6 @@ const waiting: Asked = {
   membersDigest: null,
   unixMs: 0,
   freeBytes: 0,
-  beginsLater: true,
 }
 
 const cases: readonly [name: string, answer: Asked, objection: RegExp | null][] = [

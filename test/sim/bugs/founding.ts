@@ -7,7 +7,7 @@ export const foundingBugs: readonly PlantedBug[] = [
     ...bug(
       'position of another cluster counts',
       'server/founding/judge.ts',
-      'after: beginsLater ? beginningAfter(noEntry, agreedUnixMs(clocks)) : noEntry',
+      'after: beginningAfter(noEntry, agreedUnixMs(clocks))',
       'after: noEntry',
     ),
     directed: 'test/alone/founding/judge.test.ts: the founder lists the directories of all nodes',

@@ -21,6 +21,8 @@ const forked = 'history-forked'
 const notAMember = 'not-a-member'
 export const departedCode = 'departed'
 export const nameShared = 'name-shared'
+/** Code with which every release refuses a node that is too new for it. So the node that refuses is the older one. */
+export const tooNew = 'protocol-version'
 const separator = ' '
 export const maxNameLength = 256
 /** A host name has at most 253 characters. */
@@ -66,6 +68,7 @@ type RefusalCode =
   | 'refused'
   | 'certificate'
   | 'protocol-version'
+  | 'older-release'
   | 'cluster'
   | 'own-id'
   | 'waiting'
@@ -225,9 +228,17 @@ export function judgeHistory(
   return { code: forked, sentence, fork }
 }
 
-export function refuseVersion(versions: VersionRange): PeerRefusal {
+/** Says that a node is too old for a rolling upgrade, and what to do. */
+export function olderRelease(node: string): string {
+  return `${node} runs an older release, so stop all nodes, upgrade them, and start them`
+}
+
+/** Refuses a node that has no version in common with this one. */
+export function refuseVersion(id: NodeId, versions: VersionRange): PeerRefusal {
   const both = `it speaks ${describeVersions(versions)}, this node speaks ${describeVersions(spokenVersions)}`
-  return { code: 'protocol-version', sentence: `${both}: run the same release on every node, or successive ones` }
+  return versions.newest < spokenVersions.oldest
+    ? { code: 'older-release', sentence: `${both}: ${olderRelease(nodeName(id))}` }
+    : { code: tooNew, sentence: `${both}: ${olderRelease('this node')}` }
 }
 
 /**

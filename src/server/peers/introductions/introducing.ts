@@ -3,7 +3,15 @@
 import { messageOf } from '../../base/errors.ts'
 import { type Address, formatAddress } from '../../config/address.ts'
 import type { Greeting } from '../handshake/greeting.ts'
-import { type Hello, judgeCluster, type PeerRefusal, refuseName, refuseVersion } from '../handshake/handshake.ts'
+import {
+  type Hello,
+  judgeCluster,
+  olderRelease,
+  type PeerRefusal,
+  refuseName,
+  refuseVersion,
+  tooNew,
+} from '../handshake/handshake.ts'
 import { isNamed, type Opener } from '../handshake/security.ts'
 import { Link } from '../links/link.ts'
 import { ownAddress, type PeerSettings } from '../settings.ts'
@@ -20,13 +28,13 @@ export function receiveGreeting(
   settings: PeerSettings,
   link: Link,
   greeting: Greeting,
-  refuse: (caller: string | null, refusal: PeerRefusal) => void,
+  refuse: (caller: string, refusal: PeerRefusal) => void,
 ): Hello | null {
   switch (greeting.type) {
     case 'hello':
       return greeting.hello
     case 'otherVersion':
-      refuse(null, refuseVersion(greeting.versions))
+      refuse(greeting.name, refuseVersion(greeting.name, greeting.versions))
       return null
     case 'introduction': {
       const { introduction } = greeting
@@ -116,8 +124,9 @@ function judgeAnswer({ socket }: Link, greeting: Greeting): PeerRefusal | null {
       return isNamed(socket, id) ? null : refuseName(id)
     }
     case 'otherVersion':
-      return refuseVersion(greeting.versions)
+      return refuseVersion(greeting.name, greeting.versions)
     case 'refused':
+      if (greeting.refusal.code === tooNew) throw new ProtocolError(olderRelease('it'))
       throw new ProtocolError(`it refuses this node (${greeting.refusal.code}): ${greeting.refusal.sentence}`)
     default:
       throw new ProtocolError('it did not answer the introduction')

@@ -10,7 +10,6 @@ import { versionFields } from '../handshake/protocol-version.ts'
 import { type Frame, frame, ProtocolError } from '../wire/frames.ts'
 import { controlTypes, type Fields, maxUint48, packHeader } from '../wire/header.ts'
 
-const noEntry: EntryId = { index: 0, term: 0 }
 /** More members than any cluster is founded with. */
 const maxMembers = 64
 
@@ -49,21 +48,19 @@ export interface WaitingNode {
   readonly membersDigest: string | null
   readonly unixMs: number
   readonly freeBytes: number
-  /** Whether its log can begin after `Founding.after`. False on nodes of version 0.4, whose logs begin at 0. */
-  readonly beginsLater: boolean
 }
 
 export interface MemberNode {
   readonly type: 'member'
   readonly id: NodeId
   readonly founding: Founding
-  /** Null when the member is still starting, and from an earlier version. */
+  /** Null when the member is still starting. */
   readonly cluster: ClusterState | null
   /** Set when the node that introduced itself has become a member. */
   readonly joined: { readonly id: NodeId; readonly index: number } | null
   /** Why the node that asked to join was not added. */
   readonly refusal: string | null
-  /** Id of its current run. Missing while the member is still starting, and before release 0.8. */
+  /** Id of its current run. Missing while the member is still starting. */
   readonly runId?: string
 }
 
@@ -88,9 +85,10 @@ export function decodeIntroduction(fields: Fields): Introduction {
 export function encodeAnswer(answer: NodeAnswer): Frame {
   const begin = [controlTypes.answer, ...versionFields, answer.type] as const
   if (answer.type === 'waiting') {
-    const { name, incarnation, membersDigest, unixMs, freeBytes, beginsLater } = answer
+    const { name, incarnation, membersDigest, unixMs, freeBytes } = answer
     const resources = [Math.floor(unixMs), Math.min(freeBytes, maxUint48)] as const
-    return frame(packHeader([...begin, name, incarnation, membersDigest, ...resources, beginsLater]))
+    // Without the last field, a founder of the previous release would begin the log at 0.
+    return frame(packHeader([...begin, name, incarnation, membersDigest, ...resources, true]))
   }
   const { id, founding, cluster, joined, refusal, runId } = answer
   const { digest, configuration, founders, after } = founding
@@ -117,7 +115,6 @@ export function decodeAnswer(fields: Fields): NodeAnswer {
       membersDigest: fields.textOrNull('membersDigest', maxNameLength),
       unixMs: fields.integer('unixMs'),
       freeBytes: fields.integer('freeBytes'),
-      beginsLater: fields.hasMore && fields.boolean('beginsLater'),
     }
   }
   if (type !== 'member') throw new ProtocolError('an answer to an introduction has an unknown type')
@@ -132,12 +129,11 @@ export function decodeAnswer(fields: Fields): NodeAnswer {
 }
 
 function decodeState(fields: Fields): ClusterState | null {
-  if (!fields.hasMore) return null
   const voters = fields.integerOrNull('voters')
   const configurationIndex = fields.integerOrNull('configurationIndex')
   const hasQuorum = fields.boolean('hasQuorum')
-  const index = fields.hasMore ? fields.integerOrNull('lastIndex') : null
-  const term = fields.hasMore ? fields.integerOrNull('lastTerm') : null
+  const index = fields.integerOrNull('lastIndex')
+  const term = fields.integerOrNull('lastTerm')
   const last = index === null || term === null ? null : { index, term }
   return voters === null || configurationIndex === null ? null : { voters, configurationIndex, hasQuorum, last }
 }
@@ -155,7 +151,6 @@ function decodeFounding(fields: Fields, digest: string): Founding {
     const incarnation = fields.textOrNull('incarnation', maxRandomIdLength)
     if (incarnation !== null) founders[id] = incarnation
   }
-  const hasAfter = fields.hasMore
-  const after = hasAfter ? { index: fields.integer('afterIndex'), term: fields.integer('afterTerm') } : noEntry
+  const after = { index: fields.integer('afterIndex'), term: fields.integer('afterTerm') }
   return { digest, configuration: { members }, founders, after }
 }

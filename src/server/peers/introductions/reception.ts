@@ -70,7 +70,7 @@ export class Reception {
 
   #greeted(link: Link, greeting: Greeting): void {
     const { identity, security } = this.#settings
-    const refuse = (caller: string | null, refusal: PeerRefusal) => this.#refuse(link, caller ?? 'a node', refusal)
+    const refuse = (caller: string, refusal: PeerRefusal) => this.#refuse(link, caller, refusal)
     const hello = receiveGreeting(this.#settings, link, greeting, refuse)
     if (hello === null) return
     const refusal = judgeCluster(identity, hello)

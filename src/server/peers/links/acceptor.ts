@@ -108,7 +108,7 @@ export class Acceptor {
   }
 
   #greeted(call: Call, greeting: Greeting, onCaller: (hello: Hello) => void): void {
-    const refuse = (id: NodeId | null, refusal: PeerRefusal) => this.#refuse(call, id, refusal)
+    const refuse = (id: NodeId, refusal: PeerRefusal) => this.#refuse(call, id, refusal)
     const hello = receiveGreeting(this.#settings, call.link, greeting, refuse)
     if (hello !== null) void this.#checkCaller(call, hello, onCaller)
     else if (greeting.type === 'introduction') this.#introduced(greeting.introduction)
@@ -165,7 +165,7 @@ export class Acceptor {
   #frame(hello: Hello, link: Link, fields: Fields, body: Uint8Array): void {
     if (fields.type === controlTypes.ping) {
       sendPong(link)
-      // Earlier releases want every member.
+      // Only the ping of a call back has the field.
       this.#events.pinged(hello, link, !fields.hasMore || fields.boolean('isWanted'))
     } else if (fields.type === controlTypes.refused) {
       const greeting = decodeGreeting(fields, body)
@@ -173,13 +173,12 @@ export class Acceptor {
     } else this.#events.frame(hello, fields, body)
   }
 
-  #refuse({ link, remote }: Call, id: NodeId | null, refusal: PeerRefusal): void {
-    const caller = id ?? remote
-    const sentence = `Refused a connection from ${caller} (${refusal.code}): ${refusal.sentence}`
+  #refuse({ link, remote }: Call, id: NodeId, refusal: PeerRefusal): void {
+    const sentence = `Refused a connection from ${id} (${refusal.code}): ${refusal.sentence}`
     // A member that leaves or returns is nothing to warn about.
     if (refusal.code !== departedCode) this.#log(id, remote, refusal.code, sentence)
     // The member itself is not refused.
-    if (refusal.code !== nameShared) this.#events.refused(caller, sentence)
+    if (refusal.code !== nameShared) this.#events.refused(id, sentence)
     // A node that gets an index has named the founding digest of this cluster, which strangers do not know.
     const isTold = isProven(link.socket) || refusal.committedIndex !== undefined || refusal.fork !== undefined
     link.refuse(isTold ? refusal : undisclosed)

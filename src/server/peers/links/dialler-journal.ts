@@ -1,7 +1,7 @@
 // Logs the connections that this node dials to one peer: one line for each change of state.
 
 import type { NodeId } from '../../raft/entry.ts'
-import { departedCode } from '../handshake/handshake.ts'
+import { departedCode, olderRelease, tooNew } from '../handshake/handshake.ts'
 import type { PeerSettings } from '../settings.ts'
 import type { LinkChannel } from './channel.ts'
 import { apiCode, type LinkEnd } from './link.ts'
@@ -86,6 +86,7 @@ export class DiallerJournal {
 /** Returns the log message for a connection that either end has refused, or whose other end is not a node. */
 function refusalSentence(peer: string, { cause, code, sentence }: LinkEnd): string {
   if (cause === 'refusedByPeer' && code === departedCode) return `${peer} says: ${sentence}`
+  if (cause === 'refusedByPeer' && code === tooNew) return olderRelease(peer)
   if (cause === 'refusedByPeer') return `Connection refused by ${peer} (${code}), it says: ${sentence}`
   if (cause === 'refusedByUs') return `Refused the node that answers as ${peer} (${code}): ${sentence}`
   if (code === apiCode) return `Cannot reach ${peer}: ${sentence}`

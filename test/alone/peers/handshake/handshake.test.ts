@@ -2,9 +2,10 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { pack, unpack } from 'msgpackr'
 import { until } from '../../../../scripts/harness/until.ts'
-import { newestVersion } from '../../../../src/common/cluster-version.ts'
+import { floorVersion, newestVersion } from '../../../../src/common/cluster-version.ts'
 import type { Greeting } from '../../../../src/server/peers/handshake/greeting.ts'
 import { encodeHello, encodeRefusal, type PeerIdentity } from '../../../../src/server/peers/handshake/handshake.ts'
+import { describeVersions, spokenVersions } from '../../../../src/server/peers/handshake/protocol-version.ts'
 import { type Frame, frame, frameBytes } from '../../../../src/server/peers/wire/frames.ts'
 import { packHeader } from '../../../../src/server/peers/wire/header.ts'
 import {
@@ -31,20 +32,18 @@ function laterHello(newest: number, oldest: number): Frame {
   return frame(pack([...fields.with(2, newest).with(3, oldest), 'a new field']))
 }
 
-/** A greeting of protocol version 4, which named only one version. */
-function helloOfVersion4(): Frame {
-  return frame(packHeader([0, 'raft-sidecar', 4, 'test', 'b', 'a', null, false, '01', 'consensus']))
+/** A greeting with only the fields that every release sends, of a release that speaks the versions up to `newest`. */
+function olderHello(newest: number): Frame {
+  const identity = ['test', 'b', 'a', null, false, '01'] as const
+  const standing = ['0011223344556677', 1, '8899aabbccddeeff', null, 1, 0] as const
+  return frame(packHeader([0, 'raft-sidecar', newest, 5, ...identity, 'consensus', ...standing, '127.0.0.1:1', 0]))
 }
 
-/** A greeting of protocol version 1. */
-function helloOfVersion1(): Frame {
-  return frame(packHeader([0, 'raft-sidecar', 1, 'test', 'b', 'a', 'b-1', null, null]))
-}
+const step = 'runs an older release, so stop all nodes, upgrade them, and start them'
 
 const wrong: readonly (readonly [code: string, greeting: Frame])[] = [
   ['protocol-version', laterHello(100, 90)],
-  ['protocol-version', helloOfVersion4()],
-  ['protocol-version', helloOfVersion1()],
+  ['older-release', olderHello(floorVersion - 1)],
   ['cluster', encodeHello(hello('b', 'a', { cluster: 'other' }))],
   ['own-id', encodeHello(hello('a', 'a'))],
   ['wrong-node', encodeHello(hello('b', 'c'))],
@@ -91,9 +90,20 @@ describe('callers', () => {
       const [greeting] = peer.greetings
       assert.equal(
         greeting?.type === 'refused' && greeting.refusal.sentence,
-        `it speaks protocols 90 to 100, this node speaks protocols 5 to ${newestVersion}: run the same release on every node, or successive ones`,
+        `it speaks protocols 90 to 100, this node speaks ${describeVersions(spokenVersions)}: this node ${step}`,
       )
     }))
+
+  for (const newest of [5, floorVersion - 1])
+    test(`a caller that speaks only up to version ${newest} is named with the step, in the log and in the status`, () =>
+      withBench(async (bench) => {
+        const a = await listener(bench)
+        const peer = new HandPeer(await bench.dial(a.address))
+        peer.say(olderHello(newest))
+        await until('the connection is closed', () => peer.ended)
+        assert.ok(a.lines.some((line) => line.endsWith(`b ${step}`)))
+        assert.ok(a.transport.peers()[0]?.refusal?.endsWith(`b ${step}`))
+      }, unprotected))
 
   test('a caller of a later release is accepted when it still speaks this protocol version', () =>
     withBench(async (bench) => {
@@ -208,6 +218,18 @@ describe('answers', { concurrency: true }, () => {
 })
 
 describe('refusals', () => {
+  test('a peer that refuses the versions of this node is named with the step, also to a visitor', () =>
+    withBench(async (bench) => {
+      const a = await bench.node('a')
+      const refusal = encodeRefusal({ code: 'protocol-version', sentence: 'run the same release on every node' })
+      const address = await bench.server((socket) => socket.on('data', () => socket.write(frameBytes(refusal))))
+      a.transport.setMembers(members({ a: a.address, b: address }))
+      const sentence = `b at ${address} ${step}`
+      await until('a logs the step', () => a.lines.includes(sentence))
+      assert.equal(a.transport.peers()[0]?.refusal, sentence)
+      await assert.rejects(a.transport.visit(address), { message: `${address}: it ${step}` })
+    }))
+
   test('both ends of a refused connection log the reason in one line', () =>
     withBench(async (bench) => {
       const a = await bench.node('a')

@@ -16,7 +16,7 @@ import {
   type WaitingNode,
 } from '../../../../src/server/peers/introductions/introduction.ts'
 import { Reception } from '../../../../src/server/peers/introductions/reception.ts'
-import { ProtocolError } from '../../../../src/server/peers/wire/frames.ts'
+import { frame, ProtocolError } from '../../../../src/server/peers/wire/frames.ts'
 import { packHeader, unpackHeader } from '../../../../src/server/peers/wire/header.ts'
 import { decodeRecords } from '../../../../src/server/storage/log/record.ts'
 import {
@@ -46,7 +46,6 @@ const waiting: WaitingNode = {
   membersDigest: '0123',
   unixMs: 1_700_000_000_000,
   freeBytes: 2 ** 40,
-  beginsLater: true,
 }
 
 const member: MemberNode = {
@@ -85,12 +84,10 @@ describe('an introduction', () => {
       assert.deepEqual(decodeGreeting(unpackHeader(encodeAnswer(answer).header), emptyBody), { type: 'answer', answer })
   })
 
-  test('of 0.4 is answered without the state of the cluster, and that is understood', () => {
-    const sent = [5, ...versionFields, 'member', 'a', '01', null, null, null, 1, 'a', 'h:1', 'voter', null] as const
-    const greeting = decodeGreeting(unpackHeader(packHeader(sent)), emptyBody)
-    const answer = greeting.type === 'answer' && greeting.answer.type === 'member' ? greeting.answer : null
-    assert.deepEqual(answer?.founding.after, { index: 0, term: 0 })
-    assert.equal(answer?.cluster, null)
+  test('is answered by a waiting node with the last field that the previous release reads', () => {
+    const { name, incarnation, membersDigest, unixMs, freeBytes } = waiting
+    const fields = [5, ...versionFields, 'waiting', name, incarnation, membersDigest, unixMs, freeBytes, true] as const
+    assert.deepEqual(encodeAnswer(waiting).header, frame(packHeader(fields)).header)
   })
 
   const start = ['test', 'b', 'i'] as const

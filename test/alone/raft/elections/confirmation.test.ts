@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findProblems } from '../../../../src/server/node/status/diagnosis.ts'
-import { encodeMessage, forVersion } from '../../../../src/server/peers/wire/codec.ts'
 import { winsElection } from '../../../../src/server/raft/confirmation.ts'
 import { appendEntries, logOf, requestPreVote, requestVote } from '../../../tools/raft/kit/entries.ts'
 import { TestNode } from '../../../tools/raft/kit/test-node.ts'
@@ -93,13 +92,6 @@ test('a node that lacks only the extra vote makes a rival give way', () => {
     node.sent.map(({ type }) => type),
     ['RequestPreVote', 'RequestPreVoteResponse'],
   )
-})
-
-test('release 0.6 gets a vote in the form that it knows', () => {
-  const vote = grant('RequestVoteResponse', 'n2')
-  const sentTo = (version: number) => encodeMessage(forVersion({ ...vote, isUnconfirmed: true }, version))
-  assert.deepEqual(sentTo(10), encodeMessage(vote))
-  assert.notDeepEqual(sentTo(11), encodeMessage(vote))
 })
 
 test('the status names the missing voter and the time that is left', () => {

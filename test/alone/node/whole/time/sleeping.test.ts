@@ -2,8 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../../src/common/cluster-version.ts'
-import { encodeMessage, forVersion } from '../../../../../src/server/peers/wire/codec.ts'
 import { entry } from '../../../../tools/entries.ts'
 import {
   command,
@@ -116,10 +114,3 @@ for (const [what, wait] of Object.entries(waits))
       [true, false],
     )
   })
-
-test('a leader of an earlier release is not told of patience, because it would refuse the field', () => {
-  const answer = matched({ from: 'n2', term: 1, matchIndex: 1 })
-  const sentTo = (version: number) => encodeMessage(forVersion({ ...answer, isPatient: true }, version))
-  assert.deepEqual(sentTo(since.patientFollowers - 1), encodeMessage(answer))
-  assert.notDeepEqual(sentTo(since.patientFollowers), encodeMessage(answer))
-})

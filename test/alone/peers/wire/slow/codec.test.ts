@@ -1,12 +1,10 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { Packr } from 'msgpackr'
-import { since } from '../../../../../src/common/cluster-version.ts'
 import type { ForwardedProposal, PeerMessage } from '../../../../../src/server/node/peer-messages.ts'
 import {
   decodeMessage,
   encodeMessage,
-  forVersion,
   maxWireChunkBytes,
   splitMessage,
 } from '../../../../../src/server/peers/wire/codec.ts'
@@ -55,13 +53,6 @@ describe('codec', () => {
     ]
     const { body } = encodeMessage(appendEntries({ term: 2, prev: { term: 2, index: 3 }, entries }))
     assert.ok(body.every((part, i) => part === entries[i]?.record))
-  })
-
-  test('a peer of an earlier release gets an AppendEntries without the fields of early commit', () => {
-    const message = appendEntries({ ...ends, term: 2 })
-    const notice = { ...message, toldIndex: 7, isNotice: true }
-    assert.deepEqual(encodeMessage(forVersion(notice, since.earlyCommit - 1)), encodeMessage(message))
-    assert.deepEqual(roundTrip(forVersion(notice, since.earlyCommit)), notice)
   })
 
   test('the codec refuses a notice with entries, because they would not be acknowledged', () => {
