@@ -166,7 +166,6 @@ const folders: Readonly<Record<string, Folder>> = {
       'store/command.ts',
       'store/commands',
       'config/roles.ts',
-      'config/size.ts',
       'store/jobs/failure-mark.ts',
       'store/jobs/fixed-outcomes.ts',
       'store/jobs/holds.ts',

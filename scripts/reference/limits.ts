@@ -14,7 +14,7 @@ import { maxUnsentBytes, patientTimeouts, readerTimeoutMs, smallAnswerBytes } fr
 import { maxAwaited } from '../../src/server/api/jobs/job-waits.ts'
 import { maxFounders } from '../../src/server/config/members.ts'
 import { settings } from '../../src/server/config/settings.ts'
-import { formatSize } from '../../src/server/config/size.ts'
+import { formatSize } from '../../src/common/size.ts'
 import { maxResultBytes } from '../../src/server/delivery/results.ts'
 import { maxJsonDepth } from '../../src/server/json/json.ts'
 import { maxMembers } from '../../src/server/node/members/member-changes.ts'

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { sizeRanges } from '../../src/server/config/config.ts'
 import { knownNames, settings, sharedSettings } from '../../src/server/config/settings.ts'
-import { formatSize } from '../../src/server/config/size.ts'
+import { formatSize } from '../../src/common/size.ts'
 import { code, number, page, withCode } from './markdown.ts'
 
 interface Schema {

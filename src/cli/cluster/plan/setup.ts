@@ -2,7 +2,7 @@
 
 import { isOlder } from '../../../common/package.ts'
 import { knownNames } from '../../../server/config/settings.ts'
-import { formatSize, parseSizeBytes } from '../../../server/config/size.ts'
+import { formatSize, parseSizeBytes } from '../../../common/size.ts'
 import { shownListenerUrl } from '../../../server/config/urls.ts'
 import {
   applicationUrls,

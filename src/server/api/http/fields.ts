@@ -3,7 +3,7 @@
 
 import { Type } from 'typebox'
 import { readDurationMs, unitsMs } from '../../../common/duration.ts'
-import { parseSizeBytes } from '../../config/size.ts'
+import { parseSizeBytes } from '../../../common/size.ts'
 import { isWellFormed } from '../../json/json.ts'
 import { isPlainName } from '../../store/commands/fields.ts'
 import { limits } from '../../store/commands/limits.ts'
