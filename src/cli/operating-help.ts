@@ -65,7 +65,7 @@ deletes none. A cluster that began empty never deletes an earlier one's files.
 before a restore, until that cluster has saved none there for two days. They can
 still be deleted for room. Give each cluster its own directory.
 
---erase needs release 0.8 on every member, and you can repeat it at any time.
+You can repeat --erase at any time.
 
 On the file system of the node's data, --keep first deletes the oldest backups
 until a fifth of the disk is free, plus the size of two backups. It keeps the

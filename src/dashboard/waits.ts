@@ -12,7 +12,7 @@ const maxNamed = 2
 export function namedWaitsOf(job: ShownJob): readonly NamedWait[] {
   if (job.waits?.length) return job.waits
   if (job.state !== 'delayed' || job.error !== null) return []
-  // A worker of release 0.5 saves a sleep as a step when the sleep begins. `job.waits` lacks it, so search the meta.
+  // A sleep that release 0.5 has begun is stored as a step. `job.waits` lacks it, so search the meta.
   return Object.entries(job.meta ?? {}).flatMap(([entry, record]) => {
     const { n, until } = Object(record)
     const isSleep = entry.startsWith(prefixes.success) && n === undefined && typeof until === 'string'

@@ -2,9 +2,6 @@
 
 import { limits } from '../../server/store/commands/limits.ts'
 
-/** The units that release 0.10 has installed give this to `--failed`. */
-export const copyFailureOfOldUnits = '/etc/raft-sidecar/after-backup has failed, or its previous run has not ended'
-
 /** The words before the quote make STATUS_LISTEN leave it out (server/api/cluster/error-texts.ts). */
 const quoted = (text: string) => `Its last error: "${text}"`
 

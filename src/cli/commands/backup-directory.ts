@@ -8,7 +8,7 @@ import type { Stats } from 'node:fs'
 import { lstat, readdir } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Backup, type BackupReport, type Client, SidecarError } from '../../js/client/client.ts'
+import type { Backup, BackupReport, Client } from '../../js/client/client.ts'
 import { exitCodes, FatalError, hasCode } from '../../server/base/errors.ts'
 import { timeOfBeginning } from '../../server/raft/beginning.ts'
 import type { Listing } from '../../server/recovery/backups/listing.ts'
@@ -63,8 +63,8 @@ export class BackupDirectory {
   #hasRotated = false
   /** Number of backups that `keepNewest` has left to another cluster. */
   #leftToOthers = 0
-  /** The node's answer about its disk. Null from a node before release 0.8. */
-  #data: DataDisk | null | undefined
+  /** The node's answer about its disk. */
+  #data: DataDisk | undefined
   /** Bytes of old log segments on this disk that the node deletes when space runs short. `makeRoom` sets it. */
   #pastBytes = 0
 
@@ -152,15 +152,12 @@ export class BackupDirectory {
 
   /** Whether the directory is on the file system of the node's data. */
   async #sharesDisk(): Promise<boolean> {
-    if (this.#data === undefined)
-      this.#data = await this.#client.dataDisk({ timeoutMs: 30_000 }).catch((error: unknown) => {
-        if (error instanceof SidecarError && error.status === 404) return null
-        throw error
-      })
+    this.#data ??= await this.#client.dataDisk({ timeoutMs: 30_000 })
+    const { fileSystem, pastBytes } = this.#data
     // Import the storage code only here, so that other commands start faster.
     const { fileSystemId } = await import('../../server/sidecar/data-disk.ts')
-    const isShared = !!this.#data?.fileSystem && this.#data.fileSystem === (await fileSystemId(this.path))
-    this.#pastBytes = isShared ? (this.#data?.pastBytes ?? 0) : 0
+    const isShared = !!fileSystem && fileSystem === (await fileSystemId(this.path))
+    this.#pastBytes = isShared ? pastBytes : 0
     return isShared
   }
 
@@ -173,7 +170,7 @@ export class BackupDirectory {
       throw error
     })
     const { backups, files } = listing
-    // A restored node does not know how its source began, and neither does a node before release 0.10.
+    // A restored node does not know how its source began.
     const own = backups.find(({ path }) => basename(path) === basename(this.file)) ?? backups.at(-1)
     const founding = this.#data?.foundedAfter ?? (own && emptyFoundingOf(own, backups)) ?? 0
     const earlier = [...backups.filter(({ index }) => index < founding), ...files.filter(({ last }) => last < founding)]

@@ -3,7 +3,7 @@
 
 import { stat, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
-import { type Client, SidecarError } from '../../js/client/client.ts'
+import type { Client } from '../../js/client/client.ts'
 import { hasCode, InvalidSnapshotError, messageOf } from '../../server/base/errors.ts'
 import { type SavedLog, saveLog } from '../../server/recovery/backups/save-log.ts'
 import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
@@ -42,9 +42,7 @@ export async function backUpWithLog(run: LogRun): Promise<Printed> {
 export async function backUpLogOnly(run: LogRun): Promise<Printed> {
   const { path } = run.directory
   const failing = async (error: unknown): Promise<never> => {
-    const failure = `Cannot save the log: ${reasonOf(error)}`
-    await run.reportFailure(failure)
-    if (lacksRoute(error)) throw new CliFailure(cliExitCodes.refused, error.code, failure)
+    await run.reportFailure(`Cannot save the log: ${reasonOf(error)}`)
     throw error instanceof Error && 'syscall' in error ? cannotWrite(join(path, '*.log'), error) : error
   }
   const unlock = await lockBackups(join(path, '.lock')).catch((error: unknown) =>
@@ -119,9 +117,5 @@ function save(
 
 function reasonOf(error: unknown): string {
   if (hasCode(error, 'ELOCKED')) return 'another run has been adding to the directory for ten minutes'
-  return lacksRoute(error) ? 'the node needs release 0.10 or later for that. Upgrade it' : messageOf(error)
-}
-
-function lacksRoute(error: unknown): error is SidecarError {
-  return error instanceof SidecarError && error.status === 404
+  return messageOf(error)
 }

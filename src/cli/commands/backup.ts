@@ -2,7 +2,7 @@
 // only after its file is verified. A majority must also have confirmed that it holds all acknowledged writes.
 
 import { existsSync } from 'node:fs'
-import { type Backup, type BackupReport, type Client, SidecarError, type Snapshot } from '../../js/client/client.ts'
+import type { Backup, BackupReport, Client, Snapshot } from '../../js/client/client.ts'
 import { hasCode, messageOf } from '../../server/base/errors.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { cliExitCodes } from '../exit-codes.ts'
@@ -10,7 +10,7 @@ import { CliFailure, usageError } from '../failure.ts'
 import { readBytes } from '../input.ts'
 import { defaultMaxAge } from '../operating-help.ts'
 import type { Printed } from '../sidecar-call.ts'
-import { copyFailureOfOldUnits, reasonOfCopy } from './backup-copy-error.ts'
+import { reasonOfCopy } from './backup-copy-error.ts'
 import { BackupDirectory } from './backup-directory.ts'
 import { type BackupTarget, cannotWrite, refuseExisting, saveBackup, withChecksums } from './backup-file.ts'
 
@@ -34,14 +34,13 @@ export async function snapshot(
   options: SnapshotFlags,
   stdin: CliEnvironment['stdin'],
 ): Promise<Printed> {
-  const { force = false, keep, failed, maxAge = keep === undefined ? undefined : defaultMaxAge } = options
+  const { force = false, keep, failed, copyFailed, maxAge = keep === undefined ? undefined : defaultMaxAge } = options
   const regular = maxAge === undefined ? {} : { maxAge }
-  const copyFailed = failed === copyFailureOfOldUnits ? failed : options.copyFailed
   if (copyFailed !== undefined) {
     if (file !== undefined) throw usageError('--copy-failed takes an error, and no file')
     // The output of a program need not be UTF-8.
     const failure = reasonOfCopy(copyFailed === '-' ? Buffer.from(await readBytes('-', stdin)).toString() : copyFailed)
-    await send(client, { failure, topic: 'copy', ...regular })
+    await client.reportBackup({ failure, topic: 'copy', ...regular })
     return { json: { failure }, text: 'The cluster knows of the failure' }
   }
   if (failed !== undefined) {
@@ -123,8 +122,8 @@ async function saveAndReport(
     ...(await details()),
   })
   const earlier = keep !== undefined && (await directory.earlierBackup().catch(() => null))
-  // A node of release 0.10 refuses this report. The output has the warning too.
-  if (earlier) await client.reportBackup({ failure: earlier, topic: 'earlier', ...regular }).catch(() => {})
+  // The output has this warning too, so a report that fails is not mentioned.
+  if (earlier) await report(client, { failure: earlier, topic: 'earlier', ...regular })
   return problem === null ? saved : { ...saved, text: `${saved.text}\nThe status may not show this backup: ${problem}` }
 }
 
@@ -133,23 +132,11 @@ async function saveAndReport(
  */
 async function report(client: Client, outcome: BackupReport): Promise<string | null> {
   try {
-    await send(client, outcome)
+    await client.reportBackup(outcome)
     return null
   } catch (error) {
-    // Earlier releases and cluster versions refuse backup reports. That needs no warning, because their status says
-    // nothing about backups.
-    const isEarlier = error instanceof SidecarError && (error.status === 404 || error.code === 'upgrade-pending')
-    return isEarlier ? null : messageOf(error)
+    return messageOf(error)
   }
-}
-
-/** A node refuses `kept` before release 0.8, and `topic` up to 0.10. Such a node gets the report without them. */
-async function send(client: Client, outcome: BackupReport): Promise<void> {
-  const { kept, topic, ...known } = outcome
-  await client.reportBackup(outcome).catch((error: unknown) => {
-    if ((kept || topic) && error instanceof SidecarError && error.status === 400) return client.reportBackup(known)
-    throw error
-  })
 }
 
 async function takeSnapshot(client: Client): Promise<Printed> {

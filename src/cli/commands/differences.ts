@@ -111,7 +111,7 @@ No state was copied. Run \`raft-sidecar compare\`, or without a digest, check th
 
 function explainMissingRoute(error: unknown): never {
   if (!(error instanceof SidecarError && error.code === 'not-found')) throw error
-  const message = 'This address cannot compare or repair instances. Use API_LISTEN of a node with release 0.6 or later'
+  const message = "This address cannot compare or repair instances. Use the node's API_LISTEN"
   throw new CliFailure(cliExitCodes.refused, error.code, message)
 }
 

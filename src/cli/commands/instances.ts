@@ -1,8 +1,9 @@
-// Words for the instances of the application. A node of release 0.5 reports nothing about them.
+// Words for the instances of the application.
 
 import type { Status } from '../../js/client/client.ts'
 
-type OldRules = NonNullable<NonNullable<Status['machine']>['oldRules']>
+type Machine = NonNullable<Status['machine']>
+type OldRules = NonNullable<Machine['oldRules']>
 
 /** Whether any instance knows another version than the one in force. */
 export function versionsDiffer({ machine, members }: Status): boolean {
@@ -19,9 +20,8 @@ export function oldRulesOf(version: number, { mayBeDeleted, neededBy }: OldRules
 }
 
 /** What is known about the results of this node's instance, as a part of a sentence. */
-export function comparisonOf({ id, machine, members }: Status): string {
+export function comparisonOf({ id, members }: Status, machine: Machine): string {
   const own = members.find(({ self }) => self)?.report?.instance
-  if (!machine?.isAvailable) return 'nothing is compared before cluster version 10'
   if (own === undefined) return 'nothing is compared while this node is not a member'
   // Later results may be equal again, so `sharedIndex` alone would hide a difference.
   const finding = machine.findings.find(({ member }) => member === id)

@@ -1,7 +1,7 @@
 // The options that say which jobs a command means.
 
 import { type Command, Option } from 'commander'
-import { type JobFilter, SidecarError } from '../../js/client/client.ts'
+import type { JobFilter } from '../../js/client/client.ts'
 import { given, parseDurationMs, parseName } from '../input.ts'
 
 /** Adds the options that filter jobs, such as --name and --group, to a command. */
@@ -33,11 +33,6 @@ export function withFilters(command: Command): Command {
 export function givenFilter(options: JobFilter): JobFilter {
   const { state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob, retryRisk, held } = options
   return given({ state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob, retryRisk, held })
-}
-
-/** Whether the error says that the node does not know the filter `name`, because it runs an earlier release. */
-export function lacksFilter(error: unknown, name: keyof JobFilter): boolean {
-  return error instanceof SidecarError && error.reason === 'unknown-field' && error.field === name
 }
 
 /**

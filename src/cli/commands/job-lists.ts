@@ -26,7 +26,7 @@ import { toJson } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
-import { givenFilter, lacksFilter } from './job-filters.ts'
+import { givenFilter } from './job-filters.ts'
 import { agreeTo, notConfirmed, type RiskOptions, surveyRemoval } from './job-risks.ts'
 import { counted, emptyHint, isEmpty, noJob } from './queues.ts'
 import { table } from './table.ts'
@@ -145,27 +145,16 @@ async function agreedRetries(
   filter: JobFilter & { readonly timeoutMs: number },
   asking: RiskOptions,
 ): Promise<JobFilter> {
-  if (filter.hasFailureJob || filter.state === 'delayed') return filter
-  // A node of an earlier release knows only the second filter, or neither.
-  for (const [risk, flag] of [
-    ['retryRisk', '--no-retry-risk'],
-    ['hasFailureJob', '--no-has-failure-job'],
-  ] as const) {
-    if (filter[risk] !== undefined) break
-    const count = await queue.count({ ...filter, state: 'failed', [risk]: true }).catch((error) => {
-      if (!lacksFilter(error, risk)) throw error
-    })
-    if (count === undefined) continue
-    if (count === 0 && asking.confirm !== null) {
-      // No job needs confirmation now, but a job may fail before the retry. So filter out jobs with a risk. Queues
-      // without `onFailure` keep the faster, unfiltered retry.
-      const { settings } = await queue.info({ timeoutMs: filter.timeoutMs })
-      return settings.onFailure ? { ...filter, [risk]: false } : filter
-    }
-    const warning = count === 0 ? null : retryRiskOfMany(`${counted(count, 'job')} of ${queue.name}`)
-    await agreeTo(warning, asking, `To leave out such jobs, add ${flag}`)
-    return filter
+  if (filter.hasFailureJob || filter.state === 'delayed' || filter.retryRisk !== undefined) return filter
+  const count = await queue.count({ ...filter, state: 'failed', retryRisk: true })
+  if (count === 0 && asking.confirm !== null) {
+    // No job needs confirmation now, but a job may fail before the retry. So filter out jobs with a risk. Queues
+    // without `onFailure` keep the faster, unfiltered retry.
+    const { settings } = await queue.info({ timeoutMs: filter.timeoutMs })
+    return settings.onFailure ? { ...filter, retryRisk: false } : filter
   }
+  const warning = count === 0 ? null : retryRiskOfMany(`${counted(count, 'job')} of ${queue.name}`)
+  await agreeTo(warning, asking, 'To leave out such jobs, add --no-retry-risk')
   return filter
 }
 
@@ -201,12 +190,10 @@ export async function runNow(
  */
 async function agreedFilter(queue: Queue, filter: JobFilter, confirm: CliEnvironment['confirm']): Promise<JobFilter> {
   if (confirm === null || filter.waitsForMessage !== undefined) return filter
-  const count = await queue.count({ ...filter, waitsForMessage: true }).catch((error) => {
-    if (!lacksFilter(error, 'waitsForMessage')) throw error
-  })
+  const count = await queue.count({ ...filter, waitsForMessage: true })
   // A job may begin to wait for a message after the count, so leave such jobs out.
   if (count === 0) return { ...filter, waitsForMessage: false }
-  const jobs = count === undefined ? 'these jobs' : counted(count, 'job')
+  const jobs = counted(count, 'job')
   if (await confirm(`This can time out the wait for a message in ${jobs} of ${queue.name}. Continue?`)) return filter
   const message = 'Nothing was changed. To leave out the jobs that wait for a message, add --no-waits-for-message'
   throw notConfirmed(message)

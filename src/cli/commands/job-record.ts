@@ -96,7 +96,7 @@ function clearedStepsText(before: JobResponse | null): string {
   return `\nWithout --keep-steps, it starts over. These finished steps run again: ${names}`
 }
 
-/** Formats the whole record of a job as text. Fields may be missing if the node runs an earlier release. */
+/** Formats the whole record of a job as text. */
 function recordOf(job: JobResponse, failureJob: string | null): string {
   const { state, worker, parent, openChildren, settings = {} } = job
   const summary = fieldLines({
@@ -128,10 +128,7 @@ function recordOf(job: JobResponse, failureJob: string | null): string {
   return parts.flatMap((lines) => (lines.length === 0 ? [] : [lines.join('\n')])).join('\n\n')
 }
 
-/**
- * Returns table rows for the job's meta, without the workflow records that the timeline already shows. A node of an
- * earlier release sends no timeline.
- */
+/** Returns table rows for the job's meta, without the workflow records that the timeline already shows. */
 function metaRows({ meta = {}, timeline, messages }: JobResponse): readonly (readonly string[])[] {
   const hidden = (timeline ?? messages) === undefined ? [prefixes.pin] : Object.values(prefixes)
   return Object.entries(meta)

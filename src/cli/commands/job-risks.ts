@@ -9,7 +9,6 @@ import { CliFailure } from '../failure.ts'
 import { toJson } from '../number-text.ts'
 import type { OutputOptions } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
-import { lacksFilter } from './job-filters.ts'
 
 /**
  * Most characters of JSON that are read for a warning, for each state. Jobs come with their data, so 1,000 large ones
@@ -50,7 +49,7 @@ export async function surveyRemoval(queue: Queue, change: 'cancel' | 'delete', f
   let hasFailed = false
   try {
     for (const state of states.filter((each) => change === 'delete' || each !== 'failed')) {
-      finished[state === 'failed' ? state : 'open'] += await countWithSteps(queue, { ...filter, state })
+      finished[state === 'failed' ? state : 'open'] += await queue.count({ ...filter, state, hasFinishedSteps: true })
       let read = 0
       let length = 0
       for await (const job of queue.list({ ...filter, state, pageSize: maxJobsForWarning })) {
@@ -68,12 +67,4 @@ export async function surveyRemoval(queue: Queue, change: 'cancel' | 'delete', f
   }
   const risk = removalRiskOfMany({ change, seen, isPartial, withFinishedSteps: finished.open + finished.failed })
   return { risk: risk ?? (hasFailed ? unknownRemovalRisk(change) : null), withFinishedSteps: finished.open }
-}
-
-/** Counts the matching jobs that have finished a step. Returns 0 if the node is too old to count them. */
-async function countWithSteps(queue: Queue, filter: ChangeJobsOptions): Promise<number> {
-  return await queue.count({ ...filter, hasFinishedSteps: true }).catch((error) => {
-    if (lacksFilter(error, 'hasFinishedSteps')) return 0
-    throw error
-  })
 }

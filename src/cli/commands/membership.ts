@@ -100,9 +100,7 @@ export async function voterLimit(client: Client, limit: number | undefined, opti
   const voting = members.filter(({ role }) => role === 'voter')
   const spare = members.filter(({ role, reachable }) => role === 'standby' && reachable)
   const rule =
-    maxVoters === null
-      ? 'There is no limit before cluster version 7'
-      : `The cluster keeps an odd number, at most ${maxVoters}`
+    maxVoters === null ? 'The cluster has no limit yet' : `The cluster keeps an odd number, at most ${maxVoters}`
   const rows = voting.map((voter) => [
     voter.id,
     zoneOf(voter),

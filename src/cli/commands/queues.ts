@@ -104,7 +104,6 @@ export function isEmpty(queue: QueueResponse): boolean {
   return queue.workers === 0 && !queue.keptIds && shownStates.every((state) => !queue[state])
 }
 
-/** A node of an earlier release has no blocked jobs. */
 function jobCounts(queue: QueueResponse): string {
   return shownStates.map((state) => `${queue[state] ?? 0} ${state}`).join(', ')
 }

@@ -7,7 +7,6 @@ import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure } from '../failure.ts'
 import type { Printed, Printout } from '../sidecar-call.ts'
 import type { TimeoutOption } from './commands.ts'
-import { lacksFilter } from './job-filters.ts'
 import { table } from './table.ts'
 
 interface ResumeOptions extends TimeoutOption {
@@ -44,12 +43,8 @@ async function overdueWaits(client: Client, call: Call, only?: string): Promise<
   const found: OverdueWait[] = []
   for (const { name, isPausedByRestore } of await client.queues(call)) {
     if (!isPausedByRestore || name !== (only ?? name)) continue
-    try {
-      for await (const job of client.queue(name).list({ waitsForMessage: true, to: now, pageSize: 1000, ...call }))
-        pushAll(found, overdueWaitsOf(job, now))
-    } catch (error) {
-      if (!lacksFilter(error, 'waitsForMessage')) throw error
-    }
+    for await (const job of client.queue(name).list({ waitsForMessage: true, to: now, pageSize: 1000, ...call }))
+      pushAll(found, overdueWaitsOf(job, now))
   }
   return found
 }

@@ -1,5 +1,5 @@
 // `status --safe-to-stop`: whether writes continue without this node. In doubt, it advises waiting. The verdict
-// needs only the node's status, so that it also works before an upgrade, with a node of an earlier release.
+// needs only the node's status, so that it also works before an upgrade, with a node of the previous release.
 
 import type { Client, Member, Status } from '../../js/client/client.ts'
 import { failsHandshakes, impairmentOf } from '../../server/status/member-state.ts'
@@ -93,7 +93,7 @@ function judgeVotes(status: Status): Verdict {
   const voters = members.filter((member) => member.role === 'voter')
   const others = voters.filter(({ self }) => !self)
   const doubts = others.flatMap((member) => doubtAbout(member, status) ?? [])
-  const expired = others.filter((member) => doubtAbout(member, status) === null && mayHaveExpired(member, status))
+  const expired = others.filter((member) => doubtAbout(member, status) === null && hasExpired(member))
   const well = others.length - doubts.length - expired.length
   const hasMajority = well > voters.length / 2
   if (others.length === voters.length) return { safeToStop: true, reason: 'no-vote', detail: `${id} has no vote.` }
@@ -110,14 +110,8 @@ function judgeVotes(status: Status): Verdict {
   return no('voters-unwell', `Without ${id}, writes would stop: ${[...new Set(doubts)].join(' ')}`)
 }
 
-/**
- * Whether the member's certificates may have expired. A member of an earlier release reports no certificates. The other
- * members' certificates then decide, because all were probably issued together.
- */
-function mayHaveExpired({ report }: Member, { members }: Status): boolean {
-  return (report?.dueCertificates ?? members.flatMap((each) => each.report?.dueCertificates ?? [])).some(
-    failsHandshakes,
-  )
+function hasExpired({ report }: Member): boolean {
+  return report?.dueCertificates?.some(failsHandshakes) ?? false
 }
 
 /** Says why this voter may not acknowledge writes. Null when it is known to be well. */

@@ -1,7 +1,7 @@
 // The commands that set, pause, list and delete schedules.
 
 import type { NameFor } from '../../common/job-options.ts'
-import { type Client, SidecarError } from '../../js/client/client.ts'
+import type { Client } from '../../js/client/client.ts'
 import type { ScheduleRequest, ScheduleResponse } from '../../server/api/jobs/schedules.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
@@ -40,12 +40,7 @@ async function setSchedule(client: Client, name: string, options: ScheduleOption
 }
 
 async function pauseSchedule(client: Client, name: string, { timeout }: TimeoutOption): Promise<Printed> {
-  const answer = await client.pauseSchedule(name, { timeoutMs: timeout }).catch((error) => {
-    // An earlier release lacks the route. Its exit code must not say that the schedule is missing.
-    if (!(error instanceof SidecarError) || error.code !== 'not-found') throw error
-    const message = `Cannot pause the schedule ${name}: this node runs a release before 0.9. Upgrade every member first`
-    throw new CliFailure(cliExitCodes.refused, 'upgrade-pending', message)
-  })
+  const answer = await client.pauseSchedule(name, { timeoutMs: timeout })
   const text = answer.count === 0 ? `The schedule ${name} is already paused` : `Paused the schedule ${name}`
   return { json: answer, text }
 }

@@ -1,13 +1,11 @@
 // The answer of `status` and `why` as text: whether writes succeed, what is wrong, the queues, the members, and this
 // node.
 
-import { since } from '../../common/cluster-version.ts'
 import { pushAll } from '../../common/lists.ts'
-import { isOlder, packageDirectory } from '../../common/package.ts'
+import { packageDirectory } from '../../common/package.ts'
 import { manualEntry } from '../../common/problem-names.ts'
 import type { Member, Status } from '../../js/client/client.ts'
 import { joinEqualProblems } from '../../server/status/equal-problems.ts'
-import { leaderPriorityOf } from '../../server/status/leader-priority.ts'
 import {
   applicationState,
   isLost,
@@ -322,11 +320,7 @@ function nodeFacts(status: Status): Facts {
 
 /** Returns a status row for each member that has a higher LEADER_PRIORITY than the leader. */
 function preferenceFacts({ members }: Status): Facts {
-  const leader = members.find((member) => member.leader)?.report
-  if (!leader) return []
-  const higher = members.filter(({ report }) => report && leaderPriorityOf(report) > leaderPriorityOf(leader))
-  const ignored = isOlder(leader.version, '0.11.0') ? higher : []
-  const passedOver = leader.passedOver ?? ignored.map(({ id }) => ({ id, reason: "the leader's release is too old" }))
+  const passedOver = members.find(({ leader }) => leader)?.report?.passedOver ?? []
   return passedOver.map(({ id, reason }) => ['Preferred', `${id} does not lead: ${reason}`])
 }
 
@@ -340,20 +334,16 @@ function logFacts(status: Status): Facts {
   ]
 }
 
-/**
- * Returns the status rows about the application's instances. Empty for a node without an application, or of release
- * 0.5.
- */
+/** Returns the status rows about the application's instances. Empty for a node without an application. */
 function instanceFacts(status: Status): Facts {
   const { machine } = status
   if (machine === undefined) return []
   const { version, oldRules } = machine
-  const facts: Facts = [['Instances', `app version ${version}; ${comparisonOf(status)}`]]
+  const facts: Facts = [['Instances', `app version ${version}; ${comparisonOf(status, machine)}`]]
   return oldRules === undefined ? facts : [...facts, ['Old rules', oldRulesOf(version, oldRules)]]
 }
 
 function storeFacts({ store }: Status): Facts {
-  // A node of release 0.4 does not report its store.
   if (store === undefined) return []
   const { keys, sizeBytes, maxBytes, schedules, sessions, locks } = store
   const used = size(sizeBytes) + (maxBytes === null ? '' : ` of ${size(maxBytes)}`)
@@ -381,12 +371,8 @@ function backupFacts({ store }: Status): Facts {
   ]
 }
 
-/**
- * Returns the status row that says how far back a restore can go. Empty without regular backups, or on an earlier
- * cluster version.
- */
-function restoreFacts({ id, store, clusterVersion }: Status): Facts {
-  if (clusterVersion < since.pastSegments) return []
+/** Returns the status row that says how far back a restore can go. Empty without regular backups. */
+function restoreFacts({ id, store }: Status): Facts {
   const { earliestRestore: earliest, maxAgeMs = null } = store?.backups ?? {}
   if (earliest === undefined || maxAgeMs === null) return []
   if (earliest === null) return [['Restore', 'only to a backup, until the next regular one is taken']]
@@ -414,7 +400,7 @@ function copyFacts({ store, members }: Status): Facts {
   return [['Copies', `no copy of the backups is reported by ${lacking.slice(0, 3).join(', ')}${more}`]]
 }
 
-/** The largest parts of the store. A node of an earlier release does not report them. */
+/** The largest parts of the store. */
 function roomFacts({ store }: Status): Facts {
   const ofQueues = (store?.queues ?? []).flatMap(({ name, keptIds, bytes }) =>
     Object.entries(bytes ?? {}).map(([kind, taken]) => {

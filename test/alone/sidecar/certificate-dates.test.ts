@@ -121,7 +121,6 @@ describe('a cluster with due certificates', () => {
     [['valid', 'expired', 'valid', 'valid', 'valid'], 'majority-remains'],
     [['valid', 'expired', 'valid'], 'certificate-expired'],
     [['valid', 'not-yet-valid', 'valid'], 'certificate-expired'],
-    [['expired', 'unreported', 'unreported'], 'certificate-expired'],
     [['expired'], 'too-few-voters'],
   ] as const) {
     it(`judges a stop of the first of ${states.join(', ')} as ${reason}`, () => {

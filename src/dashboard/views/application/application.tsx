@@ -128,7 +128,6 @@ function lagOf({ report, reachable }: ShownMember, { commitIndex }: ShownStatus)
 function comparisonOf({ id, report }: ShownMember, { machine }: ShownStatus): string | null {
   const instance = report?.instance
   if (instance === undefined || machine === undefined) return null
-  if (!machine.isAvailable) return 'not compared before cluster version 10'
   const finding = machine.findings.find(({ member }) => member === id)
   if (finding?.copiedFrom !== undefined) return `copy of ${finding.copiedFrom}`
   if (finding?.by === 'digests') return `state differs at ${finding.index}`

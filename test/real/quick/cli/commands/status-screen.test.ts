@@ -62,10 +62,9 @@ Data         4.0 KiB of 1.0 GiB, 12 keys, 0 schedules
     )
   })
 
-  it('a listener is "not called yet" until it has answered, unless its release does not report that', () => {
-    const { lastAnswer: _, ...old } = listener
+  it('a listener is "not called yet" until it has answered', () => {
     const fresh = { ...listener, lastAnswer: null }
-    const members = [fresh, listener, old].map((each, at) =>
+    const members = [fresh, listener, listener].map((each, at) =>
       member(`n${at + 1}`, { report: report({ listener: each }) }),
     )
     const screen = statusScreen(statusOf({ members, listener: fresh }), nowMs)
@@ -181,12 +180,6 @@ bills  ok          0        -       4        3        0       2
     assert.match(statusScreen(status, nowMs), /^Cluster orders accepts no new keys or jobs\./)
   })
 
-  it('both screens show a node of release 0.4, which does not report its store', () => {
-    const { store: _store, upgradeWaitsFor: _members, ...old } = statusOf()
-    for (const show of [statusScreen, whyScreen])
-      assert.equal(show(old, nowMs), show(statusOf(), nowMs).replace(/^(Data|Room) .*\n/gm, ''))
-  })
-
   it('the status screen has no control characters', () => {
     const blocked = '\u001b[2Jred\u0007'
     const screen = statusScreen(statusOf({ application: { ...application, blocked } }), nowMs)
@@ -196,7 +189,6 @@ bills  ok          0        -       4        3        0       2
 
 const comparisons = [
   [withInstances(), 'results compared through command 40'],
-  [withInstances({}, { isAvailable: false }), 'nothing is compared before cluster version 10'],
   [withInstances({ n1: { comparison: 'only-null' } }), 'nothing is compared, because all results are null'],
   [withInstances({ n1: { comparison: 'off' } }), 'nothing is compared: COMPARE_APPLICATIONS is false'],
   [withInstances({ n1: { comparison: 'failed' } }), "nothing is compared after a bug: see this node's log"],

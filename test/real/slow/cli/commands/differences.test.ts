@@ -60,7 +60,7 @@ Command ${index}: {"seat":"D1","user":"bob\u009b\u202e"}
   assert.match(withoutToken.stdout, new RegExp(`^Cannot show command ${index} and its answers: ask API_LISTEN`, 'm'))
   assert.doesNotMatch(withoutToken.stdout, /bob/)
   assert.equal(withoutToken.exitCode, 0)
-  assert.match((await runAt(`http://${statusListen}`, ['compare'])).stderr, /Use API_LISTEN of a node with release 0.6/)
+  assert.match((await runAt(`http://${statusListen}`, ['compare'])).stderr, /Use the node's API_LISTEN/)
 
   const different = await run('compare')
   assert.match(different.stdout, /^The states differ at entry \d+\./)

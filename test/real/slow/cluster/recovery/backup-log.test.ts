@@ -284,11 +284,9 @@ test("--keep leaves another cluster's backups alone, until that cluster has save
   await unbrokenSpan(backups)
 })
 
-test('a good copy ends the failure that a unit of release 0.10 reports, but not that of another step', async () => {
-  const ofOldUnit = '/etc/raft-sidecar/after-backup has failed, or its previous run has not ended'
+test('a good copy ends the failure of a copy, but not that of another step', async () => {
   for (const [flag, reason, left] of [
     ['--copy-failed', 'No route', []],
-    ['--failed', ofOldUnit, []],
     ['--failed', 'The dump has failed', ['backup-failed']],
   ] as const) {
     await succeed(node, 'snapshot', '--max-age', '3h', flag, reason)
