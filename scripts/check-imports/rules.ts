@@ -258,7 +258,13 @@ const simulatorDriver = 'test/sim/driver/'
 
 /** Folders whose code depends on nothing but its arguments. */
 const pureFolders = ['raft', 'store']
-const impureCommon = ['common/package.ts', 'common/child-environment.ts', 'common/checksums.ts']
+const impureCommon = [
+  'common/package.ts',
+  'common/child-environment.ts',
+  'common/checksums.ts',
+  'common/standard-webhooks.ts',
+  'common/timeout.ts',
+]
 const impure =
   /(?<![.\w$])(?:Date|performance|setTimeout|setInterval|setImmediate|queueMicrotask|process|globalThis|console|crypto|fetch)\b(?!\??:)|\bMath\s*\.\s*random\b/g
 /** `raft/` is synchronous. `store/` is not, because its snapshots yield to other work. */

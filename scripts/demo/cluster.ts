@@ -1,6 +1,6 @@
 // Three machines and a spare one, each with a sidecar and an application: their addresses, and how to start them.
 
-import { randomBytes } from 'node:crypto'
+import { drawWebhookSecret } from '../../src/common/standard-webhooks.ts'
 import { compiledPath, sidecarProgram } from '../build/compile.ts'
 import { freePorts } from '../harness/ports.ts'
 import type { ChildPlan, Children } from './children.ts'
@@ -22,7 +22,7 @@ export async function planMachines(folder: string): Promise<Machine[]> {
   const address = (at: number) => `127.0.0.1:${ports[at]}`
   const members = ids.slice(0, founders).map((id, at) => `${id}=${address(at * 4)}`)
   const places = ids.slice(0, founders).map((_, at) => address(at * 4))
-  const APP_SECRET = `whsec_${randomBytes(24).toString('base64')}`
+  const APP_SECRET = drawWebhookSecret()
   return ids.map((id, at) => {
     const apiUrl = `http://${address(at * 4 + 1)}`
     const appUrl = `http://${address(at * 4 + 2)}`

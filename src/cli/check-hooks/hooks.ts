@@ -4,6 +4,7 @@
 import { randomUUID } from 'node:crypto'
 import { Agent as HttpAgent, type IncomingMessage } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'
+import { signatureHeaders, webhookKey } from '../../common/standard-webhooks.ts'
 import { messageOf } from '../../server/base/errors.ts'
 import type { HeaderValues } from '../../server/config/app-headers.ts'
 import { shownListenerUrl, shownUrl } from '../../server/config/urls.ts'
@@ -26,7 +27,6 @@ import type { Entry } from '../../server/raft/entry.ts'
 import { applyBody, sender } from './apply-body.ts'
 import { type ExchangeOptions, HookExchange } from './exchange.ts'
 import { Failure } from './finding.ts'
-import { sign, signatureHeaders } from './signature.ts'
 
 export interface HookCallerOptions {
   readonly url: string
@@ -259,8 +259,7 @@ export class HookCaller {
   signed(id: string, body: Uint8Array): Headers {
     const { secret } = this.#options
     if (secret === null) return {}
-    const seconds = Math.floor(Date.now() / 1000)
-    return signatureHeaders(id, seconds, [sign(secret, { id, seconds, body })])
+    return signatureHeaders([webhookKey(secret)], { id, timestamp: Math.floor(Date.now() / 1000), content: body })
   }
 
   /** Signs a request that is never repeated. Its id names its hook, as that of a node does. */

@@ -1,5 +1,6 @@
 // Validates the options of `check-hooks`.
 
+import { isWebhookSecret } from '../../common/standard-webhooks.ts'
 import type { HeaderValues } from '../../server/config/app-headers.ts'
 import { findAppHeaders, findAppSecret } from '../../server/config/app-secret.ts'
 import { wanted } from '../../server/config/settings.ts'
@@ -109,6 +110,6 @@ function hooksUrl(text: string): string {
 /** APP_SECRET holds two secrets while one replaces the other. */
 function firstSecret(text: string): string {
   const [secret = ''] = text.trim().split(/[\s,]+/)
-  if (!/^whsec_[A-Za-z0-9+/]+={0,2}$/.test(secret)) throw usageError('The secret is invalid: give whsec_ and base64')
+  if (!isWebhookSecret(secret)) throw usageError('The secret is invalid: give whsec_ and base64')
   return secret
 }

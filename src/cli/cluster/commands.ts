@@ -1,9 +1,9 @@
 // The subcommands of `raft-sidecar cluster`, on the operator's computer. That computer keeps nothing between two runs.
 
-import { randomBytes } from 'node:crypto'
 import { hostname, userInfo } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { drawWebhookSecret } from '../../common/standard-webhooks.ts'
 import { newPeerSecret, parsePeerSecrets } from '../../server/config/config.ts'
 import { settings } from '../../server/config/settings.ts'
 import { newTokenLine, parseTokens } from '../../server/config/tokens.ts'
@@ -199,7 +199,7 @@ function userName(): string {
 function freshSecrets(): SecretWishes['fresh'] {
   const drawn = new Map([
     ['secret', newPeerSecret()],
-    ['APP_SECRET', `whsec_${randomBytes(24).toString('base64')}`],
+    ['APP_SECRET', drawWebhookSecret()],
   ])
   return (name) => {
     if (!drawn.has(name)) drawn.set(name, String(newTokenLine(name, 'read').split(' ').at(-1)))

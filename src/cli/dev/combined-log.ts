@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
-import { setTimeout as delay } from 'node:timers/promises'
+import { atMost } from '../../common/timeout.ts'
 import type { CliEnvironment } from '../environment.ts'
 import type { GuardedProgram } from '../programs/guarded-program.ts'
 
@@ -50,7 +50,7 @@ export async function followOutput(program: GuardedProgram, onLine: (line: strin
     return once(lines, 'close')
   })
   const ending = await program.ended
-  await Promise.race([Promise.all(closed), delay(lastLinesMs, null, { ref: false })])
+  await atMost(lastLinesMs, Promise.all(closed))
   for (const stream of stdio) stream?.destroy()
   return ending
 }

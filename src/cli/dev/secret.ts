@@ -1,7 +1,7 @@
 // The secret with which the nodes of `dev` sign their webhooks. They never send one unsigned.
 
-import { randomBytes } from 'node:crypto'
 import { resolve } from 'node:path'
+import { drawWebhookSecret } from '../../common/standard-webhooks.ts'
 import { findAppSecret } from '../../server/config/app-secret.ts'
 import { keptSecret } from './kept-data.ts'
 
@@ -24,7 +24,7 @@ export function chooseSecret({ hooks, webhook, data }: SecretOptions, hasProgram
   const mayRunElsewhere = !hasProgram || webhook?.startsWith('/') === false
   const given = mayRunElsewhere ? findAppSecret(undefined) : undefined
   if (given) return { value: given, mustBeShown: false }
-  const drawn = `whsec_${randomBytes(24).toString('base64')}`
+  const drawn = drawWebhookSecret()
   if (hasProgram) return { value: drawn, mustBeShown: false }
   return { value: data === undefined ? drawn : keptSecret(resolve(data), drawn), mustBeShown: true }
 }

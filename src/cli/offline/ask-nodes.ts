@@ -3,6 +3,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
+import { atMost } from '../../common/timeout.ts'
 import { messageOf } from '../../server/base/errors.ts'
 import { type Address, formatAddress, parseAddress } from '../../server/config/address.ts'
 import { introduce } from '../../server/peers/introductions/introducing.ts'
@@ -41,10 +42,12 @@ export const askNodes: AskNodes = async (asking, addresses) => {
       return { type: (await isListening(address)) ? 'unclear' : 'silent', why: messageOf(error) }
     }
   }
+  // A node that is slow to answer, or whose name resolves slowly, may still be alive.
+  const late: Asked = { type: 'unclear', why: `it has not answered within ${patienceMs / 1000} s` }
   const asked = addresses.map(async (text): Promise<[string, Asked]> => {
     const address = parseAddress(text, 1)
     if (address === null) return [text, { type: 'silent', why: `${text} is not host:port` }]
-    return [formatAddress(address), await atMost(patienceMs, ask(address))]
+    return [formatAddress(address), (await atMost(patienceMs, ask(address))) ?? late]
   })
   const answers = new Map(await Promise.all(asked))
   for (const socket of shared.sockets) socket.destroy()
@@ -63,16 +66,4 @@ export function isListening({ host, port }: Address): Promise<boolean> {
     socket.once('timeout', () => end(false))
     socket.once('error', () => end(false))
   })
-}
-
-/**
- * Resolves with a node's answer, or with `unclear` after `ms`. A node that is slow to answer, or whose name resolves
- * slowly, may still be alive.
- */
-async function atMost(ms: number, asked: Promise<Asked>): Promise<Asked> {
-  let timer: NodeJS.Timeout | undefined
-  const late = new Promise<Asked>((resolve) => {
-    timer = setTimeout(resolve, ms, { type: 'unclear', why: `it has not answered within ${ms / 1000} s` })
-  })
-  return await Promise.race([asked, late]).finally(() => clearTimeout(timer))
 }

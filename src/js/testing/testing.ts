@@ -2,10 +2,10 @@
 // which cleans up when its standard input closes. So nothing stays behind, however the test's process ends.
 
 import { spawn } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { childEnvironment } from '../../common/child-environment.ts'
 import { programFile } from '../../common/package.ts'
+import { drawWebhookSecret } from '../../common/standard-webhooks.ts'
 import { windowsRefusal } from '../../common/windows.ts'
 import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
 import { type Client, createClient } from '../client/client.ts'
@@ -60,7 +60,7 @@ export async function startSidecar(options?: SidecarOptions): Promise<TestSideca
   if (refusal !== null) throw new Error(refusal)
   const application = appPort === undefined ? [] : ['--app-port', String(appPort)]
   if ((appPort ?? hooks) !== undefined) application.push('--hooks', hooks ?? '/raft')
-  const secret = secretOfEnvironment() ?? `whsec_${randomBytes(24).toString('base64')}`
+  const secret = secretOfEnvironment() ?? drawWebhookSecret()
   const child = spawn(process.execPath, [programFile, 'dev', '--port', '0', '--json', ...application], {
     env: childEnvironment({ APP_SECRET: secret }),
   })

@@ -1,6 +1,7 @@
 // Implements the interface through which the node uses the application. DeliveryLoop delivers the commands. This class
 // keeps the results and the requests that wait for the application.
 
+import { atMost } from '../../common/timeout.ts'
 import { FatalError, messageOf } from '../base/errors.ts'
 import type { ApplicationResult, DeliveryEvents, DeliverySource, HookReceiver, KeptResult } from '../node/ports.ts'
 import type { DeliveredInstance } from '../node/shared/application-views.ts'
@@ -9,7 +10,6 @@ import { DeliveryLoop } from './loop/loop.ts'
 import type { LoopOptions } from './loop/options.ts'
 import type { DeliveryParts } from './loop/parts.ts'
 import { KeptResults, type ResultStore } from './results.ts'
-import { atMost } from './shared/at-most.ts'
 import { SnapshotMarker } from './snapshots/snapshot-marker.ts'
 
 export interface DeliveryOptions extends Omit<LoopOptions, 'results' | 'marker' | 'confirmations' | 'onRepaired'> {

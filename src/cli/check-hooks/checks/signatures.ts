@@ -1,10 +1,10 @@
 // Signatures of Standard Webhooks. The application must refuse requests that are not from the sidecar, or that were
 // signed long ago.
 
+import { signatureHeaders, webhookKey } from '../../../common/standard-webhooks.ts'
 import type { Entry } from '../../../server/raft/entry.ts'
 import type { Check } from '../check.ts'
 import { Failure, Skip } from '../finding.ts'
-import { sign, signatureHeaders } from '../signature.ts'
 import { difference, type Subject } from '../subject.ts'
 
 const unsignedRun = 'the requests were not signed'
@@ -98,14 +98,14 @@ type Forgery = readonly [what: string, headers: Readonly<Record<string, string>>
 
 function forgeries(secret: string, id: string, body: Buffer): readonly Forgery[] {
   const seconds = Math.floor(Date.now() / 1000)
-  const signedAt = (at: number, by = secret, content: Uint8Array = body) =>
-    signatureHeaders(id, at, [sign(by, { id, seconds: at, body: content })])
+  const signedAt = (timestamp: number, by = secret, content: Uint8Array = body) =>
+    signatureHeaders([webhookKey(by)], { id, timestamp, content })
   return [
     ['unsigned', {}],
     ['signed with another secret', signedAt(seconds, otherSecret)],
     ['changed after it was signed', signedAt(seconds, secret, Buffer.concat([body, Buffer.from(' ')]))],
     ['signed with another id', { ...signedAt(seconds), 'webhook-id': `${id}0` }],
-    ['signed with malformed signatures', signatureHeaders(id, seconds, ['v1,', 'v1', '', ','])],
+    ['signed with malformed signatures', { ...signedAt(seconds), 'webhook-signature': 'v1, v1  ,' }],
     [`signed ${toleranceSeconds * 2} s ago`, signedAt(seconds - toleranceSeconds * 2)],
     [`signed ${toleranceSeconds * 2} s in the future`, signedAt(seconds + toleranceSeconds * 2)],
     ['signed with an invalid time', { ...signedAt(seconds), 'webhook-timestamp': 'now' }],
@@ -113,11 +113,11 @@ function forgeries(secret: string, id: string, body: Buffer): readonly Forgery[]
 }
 
 function rotated(secret: string, id: string, body: Buffer, place: 'first' | 'second') {
-  const seconds = Math.floor(Date.now() / 1000)
-  const [valid, other] = [secret, otherSecret].map((by) => sign(by, { id, seconds, body })) as [string, string]
+  const keys = (place === 'first' ? [secret, otherSecret] : [otherSecret, secret]).map(webhookKey)
+  const headers = signatureHeaders(keys, { id, timestamp: Math.floor(Date.now() / 1000), content: body })
   // `v1a` is an asymmetric signature. Applications may ignore unknown versions, but must not reject the request because
   // of them.
-  return signatureHeaders(id, seconds, place === 'first' ? [valid, 'v1a,AAAA', other] : [other, 'v1a,AAAA', valid])
+  return { ...headers, 'webhook-signature': headers['webhook-signature'].replace(' ', ' v1a,AAAA ') }
 }
 
 async function expectTaken(

@@ -1,6 +1,7 @@
 // Ways to wait that leave no timer and no listener behind.
 
-import { inBackgroundAfter } from '../clock.ts'
+import { atMost } from '../../../common/timeout.ts'
+import { after, inBackgroundAfter } from '../clock.ts'
 import { LimitedSignal } from './limited-signal.ts'
 
 export interface Deferred<T> {
@@ -23,11 +24,10 @@ export function deferred<T = void>(): Deferred<T> {
 export async function within<T>(promise: Promise<T>, timeoutMs: number, signal?: AbortSignal): Promise<T | undefined> {
   signal?.throwIfAborted()
   const limited = new LimitedSignal(signal)
-  const { promise: over, resolve, reject } = deferred<undefined>()
-  limited.onAbort = () => (signal?.aborted ? reject(signal.reason) : resolve(undefined))
-  limited.limit(timeoutMs)
+  const aborted = deferred<never>()
+  limited.onAbort = () => aborted.reject(signal?.reason)
   try {
-    return await Promise.race([promise, over])
+    return await atMost(timeoutMs, Promise.race([promise, aborted.promise]), { after })
   } finally {
     limited.release()
   }

@@ -1,10 +1,10 @@
-// Checks that a request comes from the sidecar: Standard Webhooks, HMAC-SHA256 over
-// `<webhook-id>.<webhook-timestamp>.<content>`. The content is the body, or empty without one. A restored state is read
-// as a stream, so there the content is the value of `raft-position`. The id names the hook, because proxies rewrite the
-// path.
+// Checks that a request comes from the sidecar. The signed content is the body, or empty without one. A restored state
+// is read as a stream, so there the content is the value of `raft-position`. The id names the hook, because proxies
+// rewrite the path.
 
-import { createHmac, createSecretKey, type KeyObject, timingSafeEqual } from 'node:crypto'
+import { type KeyObject, timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
+import { isWebhookSecret, webhookDigest, webhookKey } from '../../../common/standard-webhooks.ts'
 import { Refusal } from './reply.ts'
 
 const toleranceSeconds = 5 * 60
@@ -55,7 +55,7 @@ export class SignatureCheck {
       .filter((signature) => signature.startsWith('v1,'))
       .map((signature) => Buffer.from(signature.slice('v1,'.length), 'base64'))
     const isSigned = this.#keys.some((key) => {
-      const expected = createHmac('sha256', key).update(`${id}.${timestamp}.`).update(content).digest()
+      const expected = webhookDigest(key, { id, timestamp, content })
       return given.some((each) => each.length === expected.length && timingSafeEqual(each, expected))
     })
     if (!isSigned) throw new Refusal(401, 'The signature does not match the secret')
@@ -78,8 +78,7 @@ function isRecent(timestamp: string): boolean {
 }
 
 function keyOf(secret: string): KeyObject {
-  const base64 = /^whsec_([A-Za-z0-9+/]+={0,2})$/.exec(secret)?.[1]
   // The message must not show the secret.
-  if (base64 === undefined) throw new TypeError('`secret` is not whsec_ and base64')
-  return createSecretKey(base64, 'base64')
+  if (!isWebhookSecret(secret)) throw new TypeError('`secret` is not whsec_ and base64')
+  return webhookKey(secret)
 }

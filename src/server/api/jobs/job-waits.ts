@@ -2,6 +2,7 @@
 // between two requests, as it can with polling.
 
 import { type Static, Type } from 'typebox'
+import { atMost } from '../../../common/timeout.ts'
 import type { Job } from '../../store/jobs/job.ts'
 import { readParameters, refuseBody } from '../bodies/body.ts'
 import {
@@ -173,12 +174,10 @@ class WaitStream {
   /** Resolves with the text of the next events, or with a heartbeat if none comes in time. */
   async next(budgeted: Budgeted): Promise<string> {
     if (this.#unsent.length === 0) {
-      let timer: NodeJS.Timeout | undefined
-      await new Promise<void>((resolve) => {
+      const woken = new Promise<void>((resolve) => {
         this.#wake = resolve
-        timer = setTimeout(resolve, heartbeatMs)
       })
-      clearTimeout(timer)
+      await atMost(heartbeatMs, woken)
     }
     const { body, count } = await budgeted(() => {
       const portion = { body: '', count: 0 }

@@ -2,6 +2,7 @@
 
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
+import { atMost } from '../../../common/timeout.ts'
 import type { SessionEvent } from '../../node/contract.ts'
 import type { Claim } from '../../store/locks.ts'
 import type { Session } from '../../store/sessions.ts'
@@ -207,13 +208,11 @@ async function lockWithStream(
   const isHolder = () => stream.isHeld || context.node.store.locks.holderOf(wanted.lock)?.session === stream.id
   if (waitMs !== null && !isHolder()) {
     const left = endOf(context, reply.raw)
-    let timer: NodeJS.Timeout | undefined
-    await new Promise<void>((resolve) => {
+    const changed = new Promise<void>((resolve) => {
       stream.changed = resolve
-      timer = setTimeout(resolve, left.aborted ? 0 : waitMs)
       left.addEventListener('abort', () => resolve())
     })
-    clearTimeout(timer)
+    await atMost(left.aborted ? 0 : waitMs, changed)
     if (context.closing.aborted) throw new Refusal('shutting-down', 'This node is shutting down.')
     if (!isHolder()) throw heldRefusal(context.node.store, wanted.lock)
   }

@@ -4,12 +4,12 @@
 // right after delivery found that the application has all committed commands. Otherwise an application that was
 // restarted could lead with an old state.
 
+import { atMost } from '../../../common/timeout.ts'
 import { messageOf } from '../../base/errors.ts'
 import { Sleeper } from '../../base/sleeper.ts'
 import type { Clock } from '../../node/ports.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { AppHeaders } from '../hooks.ts'
-import { atMost } from '../shared/at-most.ts'
 import type { Logger } from '../shared/logger.ts'
 import { Obstacle } from '../shared/obstacle.ts'
 import { type EventOutcome, judgeEventAnswer } from './answers.ts'

@@ -6,9 +6,9 @@ import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { it, type TestContext } from 'node:test'
+import { Webhook } from 'standardwebhooks'
 import { freePorts } from '../../../../scripts/harness/ports.ts'
 import type { Checked } from '../../../../src/cli/check-hooks/check.ts'
-import { sign } from '../../../../src/cli/check-hooks/signature.ts'
 import { createClient } from '../../../../src/js/client/client.ts'
 import { runCheckHooks } from '../../../tools/cli/command-line.ts'
 
@@ -66,7 +66,7 @@ function failing(fails: (request: Request) => boolean, route = plain): Route {
 function isForged({ body, response }: Request): boolean {
   const header = (name: string) => String(response.req.headers[`webhook-${name}`])
   const seconds = Number(header('timestamp'))
-  const expected = sign(secret, { id: header('id'), seconds, body: Buffer.from(body) })
+  const expected = new Webhook(secret).sign(header('id'), new Date(seconds * 1000), Buffer.from(body))
   return Math.abs(Date.now() / 1000 - seconds) > 300 || !header('signature').split(' ').includes(expected)
 }
 
