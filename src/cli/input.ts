@@ -1,13 +1,14 @@
 // Parses what users type. For invalid input, the error says how to write it.
 
-import { isUtf8 } from 'node:buffer'
 import { createReadStream } from 'node:fs'
 import { InvalidArgumentError } from 'commander'
 import { readDurationMs, unitsMs } from '../common/duration.ts'
 import { withScheme } from '../js/client/calls/addresses.ts'
 import { hasCode, messageOf } from '../server/base/errors.ts'
 import { roles } from '../server/config/roles.ts'
+import { decodeText } from '../server/config/text.ts'
 import { parseHttpUrl } from '../server/config/urls.ts'
+import { hasPlaceholder } from '../server/config/written-forms.ts'
 import { CliFailure, usageError } from './failure.ts'
 import { losslessJson } from './number-text.ts'
 
@@ -100,28 +101,23 @@ export async function readBytes(
 /** Returns the argument itself, or standard input for `-`. */
 export async function readText(argument: string, stdin: AsyncIterable<Uint8Array>): Promise<string> {
   if (argument !== '-') return argument
-  const bytes = Buffer.from(await readBytes('-', stdin))
-  if (!isUtf8(bytes))
-    throw usageError('Standard input is not UTF-8 text: convert it, or send a command with `propose --bytes-file -`')
-  return bytes.toString().replace(/^\uFEFF/, '')
+  return textOf(await readBytes('-', stdin), '-', ', or send a command with `propose --bytes-file -`')
 }
 
 /** Reads the lines of a UTF-8 file. The path `-` means standard input. */
 export async function readInputLines(path: string, stdin: AsyncIterable<Uint8Array>): Promise<readonly string[]> {
-  const bytes = await readBytes(path, stdin, linesLimit)
-  if (!isUtf8(bytes) || bytes.includes(0)) throw usageError(`${nameOf(path)} is not UTF-8 text: convert it to UTF-8`)
   // Files that were joined have a byte order mark each.
-  return new TextDecoder().decode(bytes).split(/(?:\r\n?|\n)\uFEFF?/)
+  return textOf(await readBytes(path, stdin, linesLimit), path).split(/(?:\r\n?|\n)\uFEFF?/)
 }
 
 /** Reads one API token from a file. The path `-` means standard input. */
 export async function readToken(path: string, stdin: AsyncIterable<Uint8Array>): Promise<string> {
-  const text = Buffer.from(await readBytes(path, stdin))
-    .toString()
-    .trim()
+  const text = textOf(await readBytes(path, stdin), path).trim()
   // `raft-sidecar token` prints a name and a role before the token.
   const [, role = '', named = ''] = /^\S+[ \t]+(\S+)[ \t]+(\S+)$/.exec(text) ?? []
   const token = roles.some((each) => each === role.toLowerCase()) ? named : text
+  if (hasPlaceholder(token))
+    throw usageError(`${nameOf(path)} has a variable, which only a shell replaces: write the token itself`)
   if (!/^[\x21-\x7e]+$/.test(token) || token.length > maxTokenBytes)
     throw usageError(
       `${nameOf(path)} does not hold one token: give a file with only the token, or with one line NAME ROLE TOKEN`,
@@ -249,6 +245,15 @@ export function parseApi(text: string): string {
   const plain = url?.protocol === 'http:' && url.href === `${url.origin}/`
   if (!plain) throw new InvalidArgumentError('Give http://host:port or unix:/path.')
   return url.origin
+}
+
+/** Decodes an input file, or throws a usage error that ends with `advice`. */
+function textOf(bytes: Uint8Array, path: string, advice = ''): string {
+  try {
+    return decodeText(bytes, nameOf(path))
+  } catch (error) {
+    throw usageError(`${messageOf(error)}${advice}`)
+  }
 }
 
 /** Names an input file in an error message. The path `-` is standard input. */

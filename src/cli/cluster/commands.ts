@@ -6,6 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { drawWebhookSecret } from '../../common/standard-webhooks.ts'
 import { newPeerSecret, parsePeerSecrets } from '../../server/config/config.ts'
 import { settings } from '../../server/config/settings.ts'
+import { hashComment } from '../../server/config/text.ts'
 import { newTokenLine, parseTokens } from '../../server/config/tokens.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
@@ -211,7 +212,7 @@ async function readSupplied(directory: string | undefined, name: string): Promis
   if (directory === undefined) return { peer: [], app: [], tokens: [] }
   const names = ['peer.secret', 'app.secret', `${name}.tokens`]
   const [peer, app, tokens] = await Promise.all(
-    names.map(async (each) => (await readPlainText(join(directory, each)))?.trim()),
+    names.map(async (each) => (await readPlainText(join(directory, each), hashComment))?.trim()),
   )
   if (!peer && !app && !tokens) throw usageError(`--secrets: ${directory} has none of the files ${names.join(', ')}`)
   const peers = peer ? parsePeerSecrets(peer) : []

@@ -9,7 +9,9 @@ import { formatAddress, parseAddress } from '../../server/config/address.ts'
 import { resembledSetting } from '../../server/config/misspelled.ts'
 import { roles, type TokenRole } from '../../server/config/roles.ts'
 import { knownNames } from '../../server/config/settings.ts'
+import { decodeText } from '../../server/config/text.ts'
 import { whyNoName } from '../../server/config/tokens.ts'
+import { hasPlaceholder } from '../../server/config/written-forms.ts'
 import { checkServiceSettings } from './check-settings.ts'
 import { type Deb, readDeb } from './deb.ts'
 import {
@@ -55,6 +57,7 @@ export function readOutline(path: string): Promise<ClusterOutline> {
     })
   return inFile(async () => {
     const source = (await readPlainText(path)) ?? wrong('it does not exist. Change to its directory, or give --file')
+    refuseNoBreakSpace(source)
     const keys = ['name', 'package', 'afterBackup', 'backupLog', 'settings', 'tokens', 'machines']
     const top = mapping(load(source, { schema }), 'the file', keys)
     const name = plainName(text(top.name, 'name'))
@@ -80,6 +83,12 @@ export function readOutline(path: string): Promise<ClusterOutline> {
       readRest: () => inFile(async () => readRest({ top, name, machines, beside, deb: await readPackage() })),
     }
   })
+}
+
+/** Text from a web page has such spaces. They look like ordinary ones, but YAML takes them for a part of a key. */
+function refuseNoBreakSpace(source: string): void {
+  const line = source.split('\n').findIndex((each) => /[\u00a0\u2007\u202f]/.test(each.replace(/(?:^| )#.*/, ''))) + 1
+  if (line > 0) wrong(`line ${line} has a no-break space. Replace it with an ordinary space`)
 }
 
 interface Outlined {
@@ -172,17 +181,14 @@ async function readScript(path: string): Promise<string> {
   return script.startsWith('#!') ? script : wrong(`begin the script ${path} with a line such as #!/bin/sh`)
 }
 
-/** Reads text as Windows or any editor saves it, without the white space at its end. Null when the file is missing. */
-export async function readPlainText(path: string): Promise<string | null> {
+/** Reads text with any line ends, without the white space at its end. Null when the file is missing. */
+export async function readPlainText(path: string, comment?: RegExp): Promise<string | null> {
   const bytes = await readFile(path).catch((error: unknown) =>
     hasCode(error, 'ENOENT') ? null : wrong(`cannot read ${path}: ${messageOf(error)}`),
   )
   if (bytes === null) return null
   if (bytes.length > maxTextBytes) wrong(`${path} is larger than 1 MiB`)
-  const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)] ?? 'utf-8'
-  const content = new TextDecoder(encoding).decode(bytes)
-  if (/[\0\ufffd]/.test(content)) wrong(`save ${path} as UTF-8 text`)
-  return content.replace(/\r\n?/g, '\n').trimEnd()
+  return decodeText(bytes, path, comment).replace(/\r\n?/g, '\n').trimEnd()
 }
 
 function wrong(problem: string): never {
@@ -202,6 +208,7 @@ function text(value: unknown, where: string): string {
   if (value === undefined || value === null || value === '') return wrong(`${where} is missing`)
   if (typeof value !== 'string' || /[\p{Cc}\u201c\u201d]/u.test(value.trim()))
     return wrong(`write ${where} as one line of text, in straight quotes`)
+  if (hasPlaceholder(value)) wrong(`${where} has a variable, which only a shell replaces. Write the value itself`)
   return value.trim()
 }
 

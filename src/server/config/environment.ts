@@ -9,7 +9,8 @@ import type { SettingProblems } from './problems.ts'
 import { roles } from './roles.ts'
 import { knownNames, type SettingName, secretNames } from './settings.ts'
 import { readSettingsFile, type SettingsFile } from './settings-file.ts'
-import { checkMeaning, plainForm } from './written-forms.ts'
+import { decodeText, hashComment } from './text.ts'
+import { checkMeaning, checkSecret, plainForm } from './written-forms.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
@@ -88,7 +89,9 @@ export function withSecrets(
     if (isRead) checkMeaning(name, value, workingDirectory, problems)
   }
   for (const name of secretNames) {
-    if (names.includes(name)) data[name] = readSecret(name, given, workingDirectory, problems)
+    if (!names.includes(name)) continue
+    data[name] = readSecret(name, given, workingDirectory, problems)
+    checkSecret(name, data[name] ?? '', problems)
   }
   problems.throwIfAny()
   return data
@@ -170,19 +173,17 @@ function readSecret(
 
 /** Returns the secret in this file, or the problem with the file. `absent`: the file does not exist. */
 function readSecretFile(path: string): string | { readonly problem: string; readonly absent: boolean } {
-  let content: string
+  let bytes: Buffer
   try {
-    content = readFileSync(path, 'utf8')
+    bytes = readFileSync(path)
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : 'an unknown error'
     return { problem: `cannot be read (${code})`, absent: hasCode(error, 'ENOENT') }
   }
-  // The `>` of Windows PowerShell writes UTF-16.
-  if (content.includes('\0')) return { problem: 'is not saved as UTF-8 text', absent: false }
-  // Editors and shells add spaces, line breaks and a byte order mark. No secret begins or ends with one.
-  const secret = content.trim()
-  if (secret === '') return { problem: 'is empty', absent: false }
-  return content.length > maxFileBytes ? { problem: 'is larger than 64 KiB', absent: false } : secret
+  if (bytes.length > maxFileBytes) return { problem: 'is larger than 64 KiB', absent: false }
+  // Editors and shells add spaces and line breaks. No secret begins or ends with one.
+  const secret = decodeText(bytes, path, hashComment).trim()
+  return secret === '' ? { problem: 'is empty', absent: false } : secret
 }
 
 /** Returns the options with which Node.js was started. If an option appears twice, the later value takes effect. */

@@ -4,6 +4,7 @@
 import { readFileSync } from 'node:fs'
 import { exitCodes, FatalError } from '../base/errors.ts'
 import { knownNames } from './settings.ts'
+import { decodeText } from './text.ts'
 
 /**
  * What differs between the two kinds of files. `.env` is read as by Node's `--env-file`, except that a value keeps a #
@@ -33,26 +34,27 @@ export interface SettingsFile {
   readonly ignoredLines: readonly number[]
 }
 
+/** What may be a comment. If it is a part of a setting after all, `checkMeaning` refuses its U+FFFD. */
+const comment = /[#;].*/
 const assignment = /^\s*(?:(?:export|set)\s+)?([\w.-]+)\s*([=:])\s*(.*)$/i
 /** The content in one of three kinds of quotes, and the rest of its last line. */
 const quotedValue = /^(?:"((?:[^"\\]|\\[\s\S])*)"|'([^']*)'|`([^`]*)`)(.*)/
 
 /**
- * Throws the error of the system when the file cannot be read, and FatalError for a line that may mean something else
- * than it says.
+ * Throws the error of the system when the file cannot be read, and FatalError for a line that is not UTF-8, or may
+ * mean something else than it says.
  */
 export function readSettingsFile(path: string, kind: keyof typeof dialects): SettingsFile {
-  const text = readFileSync(path, 'utf8')
+  const text = decodeText(readFileSync(path), path, comment)
   const variables: Record<string, string> = {}
   const lines = new Map<string, number>()
   const ignoredLines: number[] = []
-  const contents = text.replace(/^\u{feff}/u, '').split(/\r\n?|\n/)
+  const contents = text.split(/\r\n?|\n/)
   for (let line = 1; line <= contents.length; line++) {
     const refuse = (problem: string): never => {
       throw new FatalError(exitCodes.configuration, `Cannot read the settings: line ${line} of ${path} ${problem}`)
     }
     const content = contents[line - 1] ?? ''
-    if (content.includes('\0')) refuse('is not UTF-8 text: save the file as UTF-8')
     if (/^\s*(?:[#;]|$)/.test(content)) continue
     const [, name = '', separator, rest = ''] = assignment.exec(content) ?? []
     const isSetting = knownNames.includes(name)

@@ -5,6 +5,8 @@ import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
 import { anonymousCaller, apiTokenCaller, roles, type Token, type TokenRole } from './roles.ts'
+import { decodeText, hashComment } from './text.ts'
+import { hasPlaceholder } from './written-forms.ts'
 
 const prefix = 'token_'
 const maxFileLength = 1024 * 1024
@@ -24,13 +26,13 @@ export function whyNoName(name: string): string | null {
 
 /** Throws FatalError `configuration` when the file cannot be read or used. */
 export function readTokens(path: string): readonly Token[] {
-  let text: string
+  let bytes: Buffer
   try {
-    text = readFileSync(path, 'utf8')
+    bytes = readFileSync(path)
   } catch (error) {
     throw unreadableTokens(error)
   }
-  return parseTokens(text, path)
+  return parseTokens(decodeText(bytes, path, hashComment), path)
 }
 
 /** The message leaves out the path, because the setting may hold a token by mistake. */
@@ -64,7 +66,6 @@ export function parseTokens(text: string, path: string): readonly Token[] {
 
 /** Returns null for a line without a token, and a text for a wrong one. */
 function parseLine(content: string): Token | string | null {
-  if (/[\0\ufffd]/.test(content.replace(/(?:^|\s)#.*/, ''))) return 'is not UTF-8 text. Save the file as UTF-8'
   const words = content.trim().split(/\s+/)
   const [name = '', givenRole = '', token = '', more] = words
   if (name === '' || name.startsWith('#')) return null
@@ -76,6 +77,7 @@ function parseLine(content: string): Token | string | null {
   const why = whyNoName(name)
   if (why !== null) return `has an invalid name: ${why}`
   if (/^["'`]/.test(token)) return 'has quotes around its token. Remove them'
+  if (hasPlaceholder(token)) return 'has a variable, which only a shell replaces. Write the token itself'
   if (!/^[\x21-\x7e]{16,512}$/.test(token))
     return 'has an invalid token. Give 16 to 512 visible ASCII characters, as `raft-sidecar token NAME ROLE` does'
   return { name, role, token }

@@ -16,6 +16,13 @@ const synonyms: Readonly<Record<string, string>> = {
   warning: 'warn',
 }
 
+/** A variable or a template that a shell, Compose or another tool was meant to replace. */
+const placeholders = [
+  /\$\{[A-Za-z_]\w*(?::?[-?+=][^}]*)?\}/,
+  // A random password may hold these signs too, so they count only as a whole word.
+  /(?<![^\s:=])(?:\$[A-Z_][A-Z\d_]*|%[A-Z_][A-Z\d_]*%|\$\(.+\)|\$?\{\{.+\}\})(?![^\s,&])/,
+]
+
 /** Drops the spaces and line ends around a value, and accepts words and units in any letter case. */
 export function plainForm(name: string, written: string, workingDirectory: string): string {
   const text = written.trim()
@@ -31,9 +38,23 @@ export function plainForm(name: string, written: string, workingDirectory: strin
 
 /** Finds values that are valid, but mean something else than they seem to. */
 export function checkMeaning(name: string, value: string, workingDirectory: string, problems: SettingProblems): void {
+  // Node.js has already decoded the environment, and has put U+FFFD for each byte that is not UTF-8.
+  if (value.includes('\ufffd')) problems.add(name, undefined, 'is not UTF-8 text: save the file that sets it as UTF-8')
+  // Its query may hold a secret.
+  if (name === 'APP_WEBHOOK_URL') checkSecret(name, value, problems)
   const isPath = /^TLS_|_(?:DIR|FILE)$/.test(name)
   if (isPath && /^~|\$[A-Z{]|%[A-Z_]+%/.test(value) && !existsSync(resolve(workingDirectory, value)))
     problems.add(name, undefined, 'has a ~ or a variable, which only a shell replaces: write the whole path')
   if (/^\d{1,3}\.000$/.test(value) && 'minimum' in Object(settings.properties[name as SettingName]))
     problems.warn(`${name}=${value} counts as ${Number(value)}: write a number without a separator of thousands`)
+}
+
+/** Refuses a placeholder, which every reader of the template would know. A comment among headers may have one. */
+export function checkSecret(name: string, value: string, problems: SettingProblems): void {
+  if (hasPlaceholder(value.replace(/^[ \t]*#.*/gm, '')))
+    problems.add(name, undefined, 'has a variable, which only a shell replaces: write the secret itself')
+}
+
+export function hasPlaceholder(text: string): boolean {
+  return placeholders.some((placeholder) => placeholder.test(text))
 }

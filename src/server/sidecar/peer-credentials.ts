@@ -12,6 +12,7 @@ import {
   parsePeerSecrets,
   type SecretSource,
 } from '../config/config.ts'
+import { decodeText } from '../config/text.ts'
 import {
   type Certificate,
   type Credentials,
@@ -177,11 +178,11 @@ export class CredentialFiles {
 
 /** Reads the file that the setting `name` points to. Rejects with a FatalError that names the setting. */
 async function read(name: string, path: string): Promise<string> {
-  try {
-    return await readFile(path, 'utf8')
-  } catch (error) {
+  const bytes = await readFile(path).catch((error: unknown) => {
     throw unusable(name, path, error instanceof Error && 'code' in error ? String(error.code) : String(error))
-  }
+  })
+  // Any line of a PEM file may be a comment. Its parser refuses a wrong byte in the others.
+  return decodeText(bytes, `${name} at ${path}`, /.*/)
 }
 
 /** Runs `parse` for the file of the setting `name`. Turns its error into a FatalError that names the setting. */

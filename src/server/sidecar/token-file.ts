@@ -5,6 +5,7 @@ import { readFile } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { messageOf } from '../base/errors.ts'
 import type { Token } from '../config/roles.ts'
+import { decodeText, hashComment } from '../config/text.ts'
 import { parseTokens, unreadableTokens } from '../config/tokens.ts'
 import type { Logger } from '../telemetry/logger.ts'
 
@@ -69,8 +70,8 @@ export class TokenFile {
 
   async #read(): Promise<Reading> {
     try {
-      const text = await readFile(this.#path, 'utf8').catch((error: unknown) => Promise.reject(unreadableTokens(error)))
-      return { tokens: parseTokens(text, this.#path) }
+      const bytes = await readFile(this.#path).catch((error: unknown) => Promise.reject(unreadableTokens(error)))
+      return { tokens: parseTokens(decodeText(bytes, this.#path, hashComment), this.#path) }
     } catch (error) {
       return { problem: messageOf(error) }
     }

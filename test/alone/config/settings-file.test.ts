@@ -121,9 +121,28 @@ describe('the start fails with the line and the remedy', () => {
   it('UTF-16', async () => {
     assert.equal(
       await refusal(Buffer.from(`\ufeff${beginning}`, 'utf16le')),
-      'Cannot read the settings: line 1 of .env is not UTF-8 text: save the file as UTF-8',
+      '.env is not UTF-8 text: it is UTF-16. Save it as UTF-8',
     )
   })
+
+  it('Latin-1 in a value, also after a # that begins no comment', async () => {
+    assert.equal(
+      await refusal(Buffer.from(`${beginning}DATA_DIR=zürich\n`, 'latin1')),
+      '.env is not UTF-8 text: line 4 has a byte of another encoding, such as Latin-1. Save it as UTF-8',
+    )
+    for (const value of ['a#ü', '"a #ü"', '"a\n#ü"'])
+      assert.equal(
+        await refusal(Buffer.from(`${beginning}DATA_DIR=${value}\n`, 'latin1')),
+        'DATA_DIR in line 4 of .env is not UTF-8 text: save the file that sets it as UTF-8',
+      )
+  })
+})
+
+it('a comment may be in another encoding than the values', async () => {
+  const { dataDir } = await load(
+    Buffer.concat([Buffer.from(`\ufeff${beginning}DATA_DIR=zürich`), Buffer.from(' # Jörg\n; Jörg\n', 'latin1')]),
+  )
+  assert.equal(dataDir, join(directory, 'zürich'))
 })
 
 describe('a warning names', () => {

@@ -21,7 +21,6 @@ const forms = {
   'a byte order mark and the line ends of Windows': `\ufeffada read ${token}\r\n\r\n`,
   'tabs and aligned columns': `  ada\t read \u00a0  ${token}  \n`,
   comments: `# name role token\n\nada read ${token} # until May\n#bob read ${other}\n`,
-  'a comment in another encoding': `# J\ufffdrg\nada read ${token}\n`,
   'a role in capitals': `ada READ ${token}\n`,
   'the same line twice': `ada read ${token}\nada read ${token}\n`,
 }
@@ -48,7 +47,7 @@ const mistakes: readonly (readonly [mistake: string, line: string, cause: RegExp
   ['quotes', `ada read "${token}"`, /line 2 has quotes/],
   ['a short token', 'ada read hidden', /line 2 has an invalid token/],
   ['the token of another line', `ada read ${other}`, /line 2 has the same token as line 1/],
-  ['UTF-16', Buffer.from(`ada read ${token}`, 'utf16le').toString(), /line 2 is not UTF-8/],
+  ['a variable', `ada read $\{hidden_SHOP_TOKEN}`, /line 2 has a variable/],
 ]
 for (const [mistake, line, cause] of mistakes) {
   test(`a line with ${mistake} is refused with its number, and without any token`, () => {
@@ -62,7 +61,7 @@ test('a file without tokens is refused, and so is a token instead of a path', ()
   assert.throws(() => readTokens(other), { message: /^Cannot read API_TOKENS_FILE \(ENOENT\)(?!.*hidden)/ })
 })
 
-async function directoryWith(t: TestContext, files: Readonly<Record<string, string>>): Promise<string> {
+async function directoryWith(t: TestContext, files: Readonly<Record<string, string | Buffer>>): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'raft-tokens-'))
   t.after(() => rm(directory, { recursive: true }))
   for (const [name, text] of Object.entries(files)) {
@@ -71,6 +70,15 @@ async function directoryWith(t: TestContext, files: Readonly<Record<string, stri
   }
   return directory
 }
+
+test('only the comments in a file of tokens may be in another encoding', async (t) => {
+  const directory = await directoryWith(t, {
+    comments: Buffer.from(`# Jörg\nada read ${token} # Zoë\n`, 'latin1'),
+    name: Buffer.from(`# Jörg\nzoë read ${token}\n`, 'latin1'),
+  })
+  assert.deepEqual(readTokens(join(directory, 'comments')), [{ name: 'ada', role: 'read', token }])
+  assert.throws(() => readTokens(join(directory, 'name')), /name is not UTF-8 text: line 2 has/)
+})
 
 test('a file of tokens lets the API listen beyond loopback, and tokens in a variable prevent the start', async (t) => {
   const directory = await directoryWith(t, {})

@@ -1,6 +1,7 @@
 // Settings and secret files as people, Windows and shells write them.
 
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -28,7 +29,7 @@ test('a secret file may have spaces, empty lines, CRLF and a byte order mark', (
       assert.deepEqual(withFile(name, content), clean, `${name} ${JSON.stringify(content)}`)
     assert.throws(
       () => withFile(name, Buffer.from(`\ufeff${secret}\r\n`, 'utf16le')),
-      /_FILE="secret" is not saved as UTF-8/,
+      /secret is not UTF-8 text: it is UTF-16/,
     )
     assert.throws(() => withFile(name, ' \r\n'), /is empty/)
   }
@@ -73,6 +74,39 @@ test('a path that no shell has expanded is refused, but not by a command that do
     for (const path of ['~/raft', '$HOME/raft', `/srv/$\{USER}`, '%APPDATA%\\raft'])
       assert.throws(() => load({ [name]: path }), new RegExp(`${name} has a ~ or a variable`))
   assert.equal(loadClientConfig({ DATA_DIR: '~/raft' }, directory).apiToken, null)
+})
+
+test('a secret that no shell has expanded is refused, in a variable and in a file', () => {
+  const placeholders = [
+    `$\{SHOP_SIDECAR_TOKEN}`,
+    `shop-$\{sidecar_token:-none}`,
+    '$SHOP_SIDECAR_TOKEN',
+    '%SHOP_SIDECAR_TOKEN%',
+    '$(cat /run/shop/token)',
+    '{{shop_sidecar_token}}',
+  ]
+  for (const placeholder of placeholders) {
+    const all = { API_TOKEN: '', PEER_SECRET: '', APP_SECRET: '', APP_HEADERS: 'Authorization: Bearer ' }
+    for (const [name, before] of Object.entries(all)) {
+      const refusal = { message: new RegExp(`^${name} (?:in \\S+ )?has a variable, .*: write the secret itself$`) }
+      assert.throws(() => load({ [name]: before + placeholder }), refusal)
+      assert.throws(() => withFile(name, before + placeholder), refusal)
+    }
+    assert.throws(() => load({ APP_WEBHOOK_URL: `http://127.0.0.1/?key=${placeholder}` }), /URL has a variable/)
+    assert.throws(() => loadClientConfig({ API_TOKEN: placeholder }, directory), /API_TOKEN has a variable/)
+  }
+})
+
+test('a random password may hold the signs of a variable, and so may a comment among headers', () => {
+  for (const API_TOKEN of ['x7$AB9%QR%k{2}$(z)w', '$Ab9x7QRk2zw01234', '$2b$10$N9QO8ULOICKGX2Z'])
+    assert.equal(load({ API_TOKEN }).apiToken, API_TOKEN)
+  assert.deepEqual(withFile('APP_HEADERS', '# from $SHOP_KEY\nKey: a').appHeaders, { key: 'a' })
+})
+
+test('a variable is refused if a shell has read it from a file in Latin-1', () => {
+  const script = `DATA_DIR=$(printf 'z\\374rich') "$0" -p process.env.DATA_DIR`
+  const DATA_DIR = execFileSync('sh', ['-c', script, process.execPath], { encoding: 'utf8' })
+  assert.throws(() => load({ DATA_DIR }), /DATA_DIR is not UTF-8 text: save the file that sets it as UTF-8/)
 })
 
 test('a node keeps the data that it has under an odd name', () => {

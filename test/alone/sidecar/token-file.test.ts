@@ -27,7 +27,7 @@ async function follow(t: TestContext) {
     (all) => used.push(all.map(({ name }) => name).join()),
     logger,
   )
-  async function read(text: string | null, times: number): Promise<void> {
+  async function read(text: string | Buffer | null, times: number): Promise<void> {
     await (text === null ? rm(path) : writeFile(path, text))
     for (let time = 0; time < times; time++) await file.renew()
   }
@@ -36,7 +36,7 @@ async function follow(t: TestContext) {
 
 test('a change takes effect once, and a half-written file never does', async (t) => {
   const { read, used, lines } = await follow(t)
-  await read(`# a comment\n${ada}`, 3)
+  await read(Buffer.from(`# Jörg\n${ada}`, 'latin1'), 3)
   await read('', 1)
   await read(bob, 1)
   await read(bob + ada, 4)
@@ -48,11 +48,11 @@ test('a change takes effect once, and a half-written file never does', async (t)
 
 test('a wrong, empty or missing file keeps the tokens and warns once, until it is corrected', async (t) => {
   const { read, used, lines } = await follow(t)
-  for (const text of [`${ada}bob hidden-9876543210\n`, '', null]) await read(text, 4)
+  for (const text of [`${ada}bob hidden-9876543210\n`, '', Buffer.from(bob, 'utf16le'), null]) await read(text, 4)
   assert.deepEqual(used, [])
   assert.deepEqual(
-    lines.map((line) => /"level":40.*previous tokens stay in use.*(line 2|no token|ENOENT)/.exec(line)?.[1]),
-    ['line 2', 'no token', 'ENOENT'],
+    lines.map((line) => /"level":40.*previous tokens stay in use.*(line 2|no token|UTF-16|ENOENT)/.exec(line)?.[1]),
+    ['line 2', 'no token', 'UTF-16', 'ENOENT'],
   )
   await read(bob, 2)
   assert.deepEqual(used, ['bob'])

@@ -257,7 +257,7 @@ Failures that the cluster survives: 1 before the change, 0 during it, 0 after it
     for (const typed of ['1.2.3', '10.0.0.1', '007', '2026-12-24']) assert.equal(await bodyOf(typed), `"${typed}"`)
   })
 
-  const stdin = (text: string) => ({ stdin: Readable.from([Buffer.from(text)]) })
+  const stdin = (text: string | Buffer) => ({ stdin: Readable.from([Buffer.from(text)]) })
 
   it('`-` is standard input for a value, a command and a token', async () => {
     const large = JSON.stringify('ü'.repeat(200_000))
@@ -280,6 +280,20 @@ Failures that the cluster survives: 1 before the change, 0 during it, 0 after it
       assert.deepEqual(requests, [])
       assert.match(stderr, /does not hold one token: .* NAME ROLE TOKEN/)
       assert.doesNotMatch(stderr, /token_one|secret/)
+    }
+  })
+
+  it('--token-file names the cause for UTF-16, and for a variable', async () => {
+    for (const [content, cause] of [
+      [
+        Buffer.from('\ufefftoken_one\r\n', 'utf16le'),
+        /Standard input is not UTF-8 text: it is UTF-16\. Save it as UTF-8/,
+      ],
+      [`$\{SHOP_TOKEN}\n`, /Standard input has a variable/],
+    ] as const) {
+      const { requests, stderr } = await run(['leader', '--token-file', '-'], always(200, leader), stdin(content))
+      assert.deepEqual(requests, [])
+      assert.match(stderr, cause)
     }
   })
 

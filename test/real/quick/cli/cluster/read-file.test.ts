@@ -57,8 +57,14 @@ describe('cluster.yaml', { skip }, () => {
       ['0.10.0 arm64 14 true', '0.9.0 arm64 13 false'],
     )
     const windows = `\ufeff${usual.replaceAll('\n', ' \r\n')}`
-    for (const form of [windows, Buffer.from(windows, 'utf16le'), `---\n${usual.trim()}`])
+    for (const form of [windows, usual.replace('a comment', 'a\u00a0comment'), `---\n${usual.trim()}`])
       assert.deepEqual(await (await read(form)).readRest(), file)
+  })
+
+  it('is refused in another encoding than UTF-8', async (t) => {
+    const read = await prepare(t)
+    await assert.rejects(read(Buffer.from(`\ufeff${usual}`, 'utf16le')), /it is UTF-16\. Save it as UTF-8/)
+    await assert.rejects(read(Buffer.from(usual.replace('copy', 'cöpy'), 'latin1')), /not UTF-8 text: line 3 has/)
   })
 
   it('is refused with the cause of each mistake', async (t) => {
@@ -66,6 +72,10 @@ describe('cluster.yaml', { skip }, () => {
     const setting = 'MAX_LOG_ENTRIES: 20000'
     for (const [right, wrong, cause] of [
       ['afterBackup', 'afterbackup', /unknown key "afterbackup"/],
+      ['package: new', 'package:\u00a0new', /line 2 has a no-break space/],
+      ['  n3', '\u00a0\u00a0n3', /line 9 has a no-break space/],
+      [setting, `APP_WEBHOOK_URL: http://a/?key=$\{KEY}`, /the setting APP_WEBHOOK_URL has a variable/],
+      ['ssh: b', `ssh: "$\{USER}@b"`, /machines.n2.ssh has a variable/],
       ['ssh: b', 'host: b', /machines.n2 has the unknown key "host"/],
       ['ssh: b', 'ssh: -oProxyCommand=x', /give machines.n2.ssh as HOST/],
       ['ssh: b', 'ssh: b:22', /ssh:\/\/USER@HOST:PORT/],
