@@ -1,7 +1,6 @@
 // Clients of the cluster. Each one does one operation at a time, at any running node. It repeats a keyed proposal until
 // it is answered, and sometimes after that. Every answer is compared with the committed log.
 
-import { since } from '../../src/common/cluster-version.ts'
 import { ProposalError, ReadError } from '../../src/server/base/errors.ts'
 import type { CommittedCommand, Reader } from '../../src/server/node/contract.ts'
 import type { RaftNode } from '../../src/server/node/node.ts'
@@ -119,7 +118,7 @@ export class Clients {
     }
     while (!(await this.#read(member, 1000 * this.#world.pace))) await this.#pause(20)
     // Without probes, only a command shows a gap, or a database that went back. So each attempt has a new one.
-    while (member.listener !== null && this.#invariants.model.version >= since.listeners) {
+    while (member.listener !== null) {
       const { node } = member
       if (node !== null && !member.listener.allowsProbes)
         await this.#attempt(node, member, this.#writes.set('application', 'k0'), false, 1000 * this.#world.pace)

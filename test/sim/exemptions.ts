@@ -58,14 +58,6 @@ export const excusedOutcomes = {
       'Jobs and retried writes can take effect again, instances can differ, and a side without a majority stops.',
     ],
   },
-  'earlier release': {
-    files: ['disks/promises.ts', 'disks/aftermath.ts'],
-    what: 'Nothing is checked after a fork by a copy from before the upgrade. No copy includes memory.',
-    guarantees: [
-      "Both promises exclude snapshots that include the machine's memory",
-      'Neither promise covers a disk that goes back to a time before every node ran release 0.8.',
-    ],
-  },
   'copy of a sole voter': {
     files: ['clusters/faults.ts', 'clusters/clients.ts'],
     what: 'The copy of a sole voter counts as another cluster, whose reads are not checked.',
@@ -120,8 +112,8 @@ export const excusedOutcomes = {
     guarantees: ['In such a cluster, reads can stop with the writes when no follower can save a write'],
   },
   'absent founder': {
-    files: ['clusters/history.ts', 'whole/history.ts'],
-    what: 'No cluster need be founded, or offer jobs and locks, while one of its first machines stays down.',
+    files: ['clusters/history.ts'],
+    what: 'No cluster need be founded while one of its first machines stays down.',
     guarantees: ['A new cluster needs every node in `MEMBERS`.'],
   },
   'two founders': {
@@ -237,6 +229,14 @@ export const excusedOutcomes = {
     what: 'Only wrong results that running nodes hold must be named.',
     guarantees: ['An answer is not compared if it was lost, or if its node was killed before the comparison.'],
   },
+  'other copies': {
+    files: ['nemesis.ts', 'world/disk.ts'],
+    what: 'No copy of a disk includes memory, and every copy has the files of this release.',
+    guarantees: [
+      "Both promises exclude snapshots that include the machine's memory",
+      'Neither promise covers a disk that goes back to a time before every node ran release 0.8.',
+    ],
+  },
   'lasting finding': {
     files: ['profile.ts', 'instances/deviation.ts'],
     what: 'No disk loses data beside a wrong instance. Some findings need not end.',
@@ -246,12 +246,9 @@ export const excusedOutcomes = {
     ],
   },
   'withheld snapshot': {
-    files: ['instances/isolation.ts', 'nemesis.ts'],
-    what: 'A leader that is set aside may send its snapshot. Under the rules of 0.6, all members are healed.',
-    guarantees: [
-      'A leader whose instance is set aside still sends its snapshot if writes cannot continue otherwise.',
-      'Some guarantees are weaker during an upgrade.',
-    ],
+    files: ['instances/isolation.ts'],
+    what: 'A leader that is set aside may send its snapshot.',
+    guarantees: ['A leader whose instance is set aside still sends its snapshot if writes cannot continue otherwise.'],
   },
   'read of a lost state': {
     files: ['clients.ts'],

@@ -1,7 +1,7 @@
 // Injects the faults of a history. Each kind of fault has its own random stream, so that a history without one kind
 // stays as similar as possible.
 
-import { newestVersion, since } from '../../src/common/cluster-version.ts'
+import { newestVersion } from '../../src/common/cluster-version.ts'
 import { quorum, voterIds } from '../../src/server/raft/configuration.ts'
 import type { Invariants } from './invariants/invariants.ts'
 import type { Member } from './member.ts'
@@ -154,10 +154,7 @@ export class Nemesis {
     const able = random.shuffled(this.#members.filter((member) => !member.disk.hasRotted && !member.hasForgotten))
     const needed = this.#withQuorums([], able) ?? able
     const others = able.filter((member) => !needed.includes(member))
-    // Under the rules of release 0.6, a leader that is set aside never sends its snapshot.
-    const mayWithhold =
-      this.#profile.app?.deviation !== undefined && this.#invariants.model.version === since.inheritedFindings - 1
-    const needsAll = this.#profile.faults.has('membership') || mayWithhold
+    const needsAll = this.#profile.faults.has('membership')
     const first = [
       ...needed,
       ...(needsAll || random.chance(0.5) ? others : others.slice(0, random.below(others.length + 1))),

@@ -2,15 +2,16 @@
 // one. The production code must not raise the cluster version too early: a node of the previous release would then
 // exit.
 
-import { newestVersion } from '../../src/common/cluster-version.ts'
+import { floorVersion, newestVersion } from '../../src/common/cluster-version.ts'
 import type { NodeId } from '../../src/server/raft/entry.ts'
 import type { Random } from './world/random.ts'
 
+const previous = floorVersion
 const next = newestVersion
 
 export interface RolloutOptions {
-  /** The cluster versions of the releases with which the nodes may begin. None: all nodes have the newest release. */
-  readonly earlier: readonly number[]
+  /** The nodes begin with the previous release. That changes nothing while this release adds no cluster version. */
+  readonly isActive: boolean
   /**
    * False while the members change, because the operator would have to know whether the last member of the previous
    * release is gone.
@@ -25,23 +26,19 @@ export class Rollout {
   readonly #isActive: boolean
   readonly #mayReturn: boolean
   readonly #isBrisk: boolean
-  /** Some operators leave out a release. */
-  readonly #previous: number
   readonly #versions = new Map<NodeId, number>()
   #isReturning = false
 
-  constructor(random: Random, { earlier, mayReturn, isBrisk }: RolloutOptions) {
+  constructor(random: Random, { isActive, mayReturn, isBrisk }: RolloutOptions) {
     this.#random = random
-    this.#isActive = earlier.length > 0
+    this.#isActive = isActive
     this.#mayReturn = mayReturn
     this.#isBrisk = isBrisk
-    this.#previous = this.#isActive ? random.pick(earlier) : next
   }
 
   /** The newest cluster version that the node supports in the process that starts now. */
   versionOf(id: NodeId): number {
     if (!this.#isActive) return next
-    const previous = this.#previous
     const installed = this.#versions.get(id)
     const others = [...this.#versions].filter(([other]) => other !== id).map(([, version]) => version)
     const isFirst = !others.includes(next)

@@ -1,7 +1,6 @@
 // One history. A cluster of production nodes runs under the faults of its seed. Then the faults end, and a quorum must
 // elect a leader, commit and apply. The invariants are checked after every event.
 
-import { since } from '../../src/common/cluster-version.ts'
 import { type ClientCounts, Clients } from './clients.ts'
 import { Coordination } from './coordination/coordination.ts'
 import { Stage } from './coordination/stage.ts'
@@ -167,8 +166,7 @@ class Simulation {
     this.#awaitCompaction(core, isWell)
     this.#checkStates(core)
     if (this.#profile.app !== null) this.#restartApplications(core, isWell)
-    if (core[0]?.listener?.allowsProbes && this.#invariants.model.version >= since.listeners)
-      checkQuietListeners(this.#site, core)
+    if (core[0]?.listener?.allowsProbes) checkQuietListeners(this.#site, core)
     if (this.#customers === null) return
     // An erasure needs every member, and not only a quorum.
     this.#nemesis.healAll()

@@ -1,6 +1,5 @@
 // The machines of one cluster, with their network, their operator and the invariants that watch them.
 
-import { clusterVersions, newestVersion } from '../../src/common/cluster-version.ts'
 import type { PeerMessage } from '../../src/server/node/peer-messages.ts'
 import type { NodeId } from '../../src/server/raft/entry.ts'
 import { Aftermath } from './disks/aftermath.ts'
@@ -85,10 +84,8 @@ export class Site {
       accepted: (id, by, standing) => invariants.accepted(id, by, standing),
     })
     const { faults } = profile
-    const oldest = stack?.oldestVersion ?? 0
-    const earlier = clusterVersions.filter((version) => version >= oldest && version < newestVersion)
     const rollout = new Rollout(world.random('rollout'), {
-      earlier: faults.has('mixed-versions') ? earlier : [],
+      isActive: faults.has('mixed-versions'),
       mayReturn: !faults.has('membership'),
       isBrisk: profile.hasSessions || profile.fleet !== null,
     })

@@ -9,8 +9,6 @@ import type { Member } from './member.ts'
 import type { Owner } from './world/world.ts'
 
 export interface Stack {
-  /** No node begins with a release before this cluster version. */
-  readonly oldestVersion: number
   /** Called by each process of a node, when its storage is open. */
   open(member: Member, process: NodeProcess): Promise<Sidecar>
   /** Called before the process of the node ends. */

@@ -51,15 +51,6 @@ export const hopBugs: readonly PlantedBug[] = [
     ...bug('leader tells while a disk hangs', early, 'nowMs - progress.oldestSentMs', '0'),
     directed: `${scenes}: when a disk fails, and then another node`,
   },
-  {
-    ...bug(
-      'leader tells in a mixed cluster',
-      'server/node/wiring/duties.ts',
-      'store.version >= since.earlyCommit',
-      'true',
-    ),
-    directed: `${scenes}: a mixed cluster works`,
-  },
   // What a follower commits
   {
     ...bug(

@@ -114,22 +114,6 @@ const versionBugs: readonly PlantedBug[] = [
       'if (false)',
     ),
   ),
-  inHistories(
-    bug(
-      'digests requested beside older nodes',
-      'server/node/application/repairs.ts',
-      'if (this.#core.store.version < since.instances)',
-      'if (false)',
-    ),
-  ),
-  inHistories(
-    bug(
-      'quotes asked of older nodes',
-      'server/node/application/inquiries.ts',
-      'matters && report !== null && store.version >= since.instances',
-      'matters',
-    ),
-  ),
 ]
 
 const comparisonBugs: readonly PlantedBug[] = [

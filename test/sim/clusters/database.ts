@@ -1,5 +1,5 @@
 // The application beside a node. It keeps its state when the node loses its disk, as a database on another disk does.
-// It knows only the number of its position, as applications that were written for earlier releases do.
+// It knows only the number of its position.
 
 import type { ApplicationHooks, ApplicationState, HookFailure } from '../../../src/server/delivery/hooks.ts'
 import { undescribed } from '../../../src/server/delivery/release/machine.ts'

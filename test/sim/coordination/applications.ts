@@ -1,6 +1,5 @@
 // The processes that hold sessions. A supervisor replaces each one that dies, or whose member has left.
 
-import { since } from '../../../src/common/cluster-version.ts'
 import { ProposalError } from '../../../src/server/base/errors.ts'
 import type { Member } from '../member.ts'
 import type { Random } from '../world/random.ts'
@@ -53,9 +52,7 @@ export class Applications {
     stage.world.tell(owner.name, `starts with the sidecar ${member.id}`)
     for (;;) {
       const id = stage.unique('s')
-      const opened = await stage.call(member, ({ store, sessions }) =>
-        store.version < since.tables ? null : sessions.open(id, null, requestTimeoutMs),
-      )
+      const opened = await stage.call(member, ({ sessions }) => sessions.open(id, null, requestTimeoutMs))
       const isOpen = opened !== null && !(opened instanceof ProposalError) && opened.ok
       await stage.sleep(isOpen ? 1 : 500, owner)
       process.session = isOpen ? new Session(stage, this.#beliefs, process, id) : null

@@ -1,7 +1,6 @@
 // The part of a history that uses sessions, locks, queues and schedules. After the faults, all their work must end
 // within a bound, and leave no session behind.
 
-import { since } from '../../../src/common/cluster-version.ts'
 import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
 import type { Member } from '../member.ts'
 import { exceededLimit } from '../model/jobs/adding.ts'
@@ -68,7 +67,7 @@ export class Coordination {
   complete(core: readonly Member[], isGaining: () => boolean): void {
     const { model } = this.#stage
     this.#applications.hosts = core
-    if (model.version >= since.tables && core[0] !== undefined) this.#completeWork(core[0], isGaining)
+    if (core[0] !== undefined) this.#completeWork(core[0], isGaining)
     this.#applications.hosts = []
     this.#await('sessions of dead processes end', boundMs, () => [
       ...model.sessions,
@@ -128,7 +127,7 @@ export class Coordination {
   }
 
   /**
-   * Beyond the reserve, or in a cluster version without one, workers keep their outcomes until an operator makes room.
+   * Beyond the reserve, workers keep their outcomes until an operator makes room.
    * A queue with `onFailure` may wait, too. Returns the job that the operator gives up for that.
    */
   #spareJob(): { readonly queue: string; readonly id: string } | undefined {

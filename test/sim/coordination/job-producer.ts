@@ -30,7 +30,7 @@ export class JobProducer {
     const stage = this.#stage
     const client = new NumberedClient(stage, this.#random)
     while (!stage.isHealed) {
-      if (stage.model.isFair) void client.send([storeCommand(this.#command())])
+      void client.send([storeCommand(this.#command())])
       await stage.sleep(this.#random.exponential(600))
     }
   }

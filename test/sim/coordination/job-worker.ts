@@ -100,11 +100,11 @@ export class JobWorker {
   }
 
   #failure(): Outcome {
-    const { stage, process } = this.#session
+    const { process } = this.#session
     const failed = { outcome: 'failed', error: process.random.pick(['no answer', 'keine Rückmeldung']) } as const
     return process.random.pick<Outcome>([
       { outcome: 'released' },
-      stage.model.isFair ? { ...failed, stack: 'at größe (job.js:1)' } : failed,
+      { ...failed, stack: 'at größe (job.js:1)' },
       { ...failed, retryInMs: 1200 },
       { ...failed, retryInMs: 1200 },
       { ...failed, retryInMs: null },
@@ -133,9 +133,7 @@ export class JobWorker {
     const session = this.#session
     const { stage, process } = session
     while (!session.isOver) {
-      // Before its cluster version, no worker can take.
-      const onlyTakes = !this.#hasSlots && stage.model.isFair
-      const slots = onlyTakes ? 0 : process.random.pick(stage.isHealed ? [2] : [0, 1, 1, 3])
+      const slots = this.#hasSlots ? process.random.pick(stage.isHealed ? [2] : [0, 1, 1, 3]) : 0
       await session.insist({ op: 'work', queue, session: session.id, slots })
       await session.sleep(process.random.between(5000, 20_000))
     }

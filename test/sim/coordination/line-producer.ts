@@ -12,8 +12,7 @@ export async function produceLines(stage: Stage): Promise<void> {
   const random = stage.world.random('line producer')
   const client = new NumberedClient(stage, random)
   while (!stage.isHealed) {
-    if (stage.model.isFair)
-      void client.send([storeCommand({ op: 'transactions', list: [{ changes: changesOf(stage, random) }] })])
+    void client.send([storeCommand({ op: 'transactions', list: [{ changes: changesOf(stage, random) }] })])
     await stage.sleep(random.exponential(700))
   }
 }

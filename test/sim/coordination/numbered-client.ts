@@ -2,7 +2,6 @@
 // up. Copies of its requests arrive long after it has raised its floor. In some histories, it also sends another change
 // under a key that it has used.
 
-import { since } from '../../../src/common/cluster-version.ts'
 import { ProposalError } from '../../../src/server/base/errors.ts'
 import type { NewCommand } from '../../../src/server/node/contract.ts'
 import type { Random } from '../world/random.ts'
@@ -29,7 +28,6 @@ export class NumberedClient {
   /** Resolves with the last answers. */
   async send(commands: readonly NewCommand[]): Promise<readonly Answer[]> {
     const stage = this.#stage
-    const isCompared = stage.model.version >= since.comparedMeanings
     const number = ++this.#count
     const key = `~${this.#id}.${number}.${Math.min(...this.#open.add(number))}`
     const keyed = commands.map((command, at) => ({ ...command, key: commands.length > 1 ? `${key}/${at + 1}` : key }))
@@ -43,7 +41,7 @@ export class NumberedClient {
       answers = await this.#attempt(number, keyed)
     }
     const [first] = answers
-    if (isCompared && isApplied(first) && this.#reuses?.chance(0.2))
+    if (isApplied(first) && this.#reuses?.chance(0.2))
       void this.#reuse(this.#reuses, keyed[0]?.key as string, first.index)
     this.#open.delete(number)
     return answers

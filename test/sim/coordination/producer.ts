@@ -1,7 +1,6 @@
 // Everything that needs no session: transactions, expiring keys, new jobs, schedules, and what operators do to locks
 // and queues.
 
-import { since } from '../../../src/common/cluster-version.ts'
 import type { NewCommand } from '../../../src/server/node/contract.ts'
 import type { AddJob } from '../../../src/server/store/commands/job-changes.ts'
 import type { Timing } from '../../../src/server/store/commands/schedule-commands.ts'
@@ -83,7 +82,7 @@ export class Producer {
   }
 
   #draw(): NewCommand {
-    if (this.#stage.model.version >= since.tables && this.#random.chance(0.9)) return storeCommand(this.#command())
+    if (this.#random.chance(0.9)) return storeCommand(this.#command())
     return { kind: 'json', payload: Buffer.from(this.#applicationCommand()) }
   }
 
@@ -105,8 +104,7 @@ export class Producer {
     if (dice < 26) return this.#configure(queue)
     if (dice < 34) return this.#schedule(name, queue)
     if (dice < 38) return { op: 'unschedule', name }
-    if (dice < 43 && this.#stage.model.isFair)
-      return { op: dice < 41 ? 'end-pauses' : 'free-ids', queue, count: random.pick([1, 100]) }
+    if (dice < 43) return { op: dice < 41 ? 'end-pauses' : 'free-ids', queue, count: random.pick([1, 100]) }
     if (dice === 43) return { op: 'remove-job', queue, id: random.pick(keys) }
     // No two changes of one entry may concern the same key or job.
     const unused = random.shuffled(keys)
@@ -174,9 +172,7 @@ export class Producer {
 
   #schedule(name: string, queue: string): TableCommand {
     const random = this.#random
-    const job = random.chance(0.4)
-      ? { queue, ...(this.#stage.model.isFair && random.pick([{}, { name, unique: 'k' }])) }
-      : null
+    const job = random.chance(0.4) ? { queue, ...random.pick([{}, { name, unique: 'k' }]) } : null
     const timing = random.pick<Timing>([
       { kind: 'every', everyMs: job === null ? 700 : 4000 },
       { kind: 'every', everyMs: 4000 },

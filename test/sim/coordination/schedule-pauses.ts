@@ -1,6 +1,5 @@
 // An operator pauses and resumes the schedules of the producer. The model checks that no due time runs in a pause.
 
-import { since } from '../../../src/common/cluster-version.ts'
 import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
 import { type Stage, storeCommand } from './stage.ts'
 
@@ -13,8 +12,7 @@ export async function pauseSchedules(stage: Stage): Promise<void> {
       { op: 'resume', schedule: name },
       { op: 'resume', schedule: random.pick([name, null]) },
     ])
-    if (stage.model.version >= since.pausedSchedules)
-      void stage.propose(random.pick(stage.members), [storeCommand(command)])
+    void stage.propose(random.pick(stage.members), [storeCommand(command)])
     await stage.sleep(random.exponential(700))
   }
 }

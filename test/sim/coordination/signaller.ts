@@ -26,7 +26,7 @@ export class Signaller {
     const stage = this.#stage
     const client = new NumberedClient(stage, this.#random)
     while (!stage.isHealed) {
-      if (stage.model.isFair) void client.send([storeCommand({ op: 'transactions', list: [this.#transaction()] })])
+      void client.send([storeCommand({ op: 'transactions', list: [this.#transaction()] })])
       await stage.sleep(this.#random.exponential(500))
     }
   }

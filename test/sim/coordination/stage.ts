@@ -1,6 +1,6 @@
 // What the clients of locks, queues and schedules share. All their durations are in true time (World.trueMs).
 
-import { since } from '../../../src/common/cluster-version.ts'
+import { floorVersion } from '../../../src/common/cluster-version.ts'
 import { ProposalError } from '../../../src/server/base/errors.ts'
 import type { AppliedCommand, NewCommand } from '../../../src/server/node/contract.ts'
 import type { RaftNode } from '../../../src/server/node/node.ts'
@@ -79,10 +79,7 @@ export class Stage {
   ): Promise<readonly Answer[]> {
     const sentMs = this.world.trueMs
     const batch = await this.call(member, async (node) => {
-      // The API refuses these commands in the same way.
-      if (node.store.version < since.tables && commands.some(({ kind }) => kind === 'store')) return null
-      const { version } = node.store
-      const sent = version < since.shortTransactions ? commands : commands.map((one) => inShortForm(one, version))
+      const sent = commands.map(inShortForm)
       if (sent.length > 1) return node.proposeBatch(sent, 'applied', timeoutMs)
       return [await node.propose(sent[0] as NewCommand, timeoutMs)]
     })
@@ -114,14 +111,9 @@ export class Stage {
   }
 
   #check({ id }: Member, command: NewCommand, { index, result }: AppliedCommand): void {
-    const { kind, payload, key = null } = command
+    const { kind, payload, key = null } = inShortForm(command)
     const committed = this.invariants.committed(index)
-    const forms = [
-      payload,
-      ...[since.shortTransactions, since.unescapedLines].map((one) => inShortForm(command, one).payload),
-    ]
-    const isIt =
-      committed?.entry.key === key && forms.some((form) => Buffer.compare(committed.entry.payload, form) === 0)
+    const isIt = committed?.entry.key === key && Buffer.compare(committed.entry.payload, payload) === 0
     if (isIt && (kind !== 'store' || JSON.stringify(result) === committed.storeResult)) return
     const message = `${id} answers ${payload} with ${JSON.stringify(result)} at ${index}, not ${committed?.storeResult}`
     this.world.violated('answers reach their proposer', message)
@@ -136,10 +128,10 @@ export function storeCommand(command: TableCommand): NewCommand {
   return { kind: 'store', payload: Buffer.from(JSON.stringify(command)) }
 }
 
-/** Like the API, which chooses the form at each attempt. So a repeat can have another form than its first request. */
-function inShortForm(command: NewCommand, version: number): NewCommand {
+/** Encodes transactions as the API does. */
+function inShortForm(command: NewCommand): NewCommand {
   const { op, list } = command.kind === 'store' ? JSON.parse(Buffer.from(command.payload).toString()) : command
-  return op === 'transactions' ? { ...command, payload: encodeLines(list, version) } : command
+  return op === 'transactions' ? { ...command, payload: encodeLines(list, floorVersion) } : command
 }
 
 /** Whether the store has refused the command, or one of its transactions, with this code. */

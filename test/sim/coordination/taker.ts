@@ -1,7 +1,6 @@
 // A worker that asks for its jobs, as far as it does that. It uses every kind of finish, and sometimes pauses its queue
 // for a time. Its takes get lost, repeated and overtaken like any other request. It runs whatever its stream brings.
 
-import { since } from '../../../src/common/cluster-version.ts'
 import type { FinishJob, TakeJobs } from '../../../src/server/store/commands/job-changes.ts'
 import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
 import type { Outcome } from './flow.ts'
@@ -16,12 +15,12 @@ const lockMs = 4000
 export class Taker {
   readonly #session: Session
   readonly #client: NumberedClient
-  /** Only a worker without slots that begins at cluster version 10 names a lock, so that all its jobs have it. */
+  /** Only a worker without slots names a lock, so that all its jobs have it. */
   readonly #lockMs: number | undefined
 
   constructor(session: Session, hasSlots: boolean) {
     this.#session = session
-    this.#lockMs = session.stage.model.version >= since.jobLocks && !hasSlots ? lockMs : undefined
+    this.#lockMs = hasSlots ? undefined : lockMs
     this.#client = new NumberedClient(session.stage, session.process.random)
   }
 
@@ -30,7 +29,7 @@ export class Taker {
     const session = this.#session
     const { stage, process } = session
     while (!session.isOver) {
-      const command = stage.model.isFair ? this.#command(queue) : null
+      const command = this.#command(queue)
       if (command !== null && !stage.isHealed && process.random.chance(0.5))
         await this.#client.send([storeCommand(command)])
       else if (command !== null) await session.insist(command)
@@ -42,7 +41,6 @@ export class Taker {
   finishOf(finish: FinishJob): readonly (FinishJob | TakeJobs)[] {
     const { stage, process } = this.#session
     const { random } = process
-    if (!stage.model.isFair) return [finish]
     const wishes: Partial<Outcome> = {
       ...(finish.outcome === 'released' && random.chance(0.4) && { outcome: 'lost' }),
       ...random.pick([{}, { toFront: true }, { toBack: true }]),

@@ -1,6 +1,5 @@
 // Applications and operators that use workflows, messages, `expires`, `onFailure` and `onUnread`.
 
-import { since } from '../../../src/common/cluster-version.ts'
 import type { AddJob, UpdateJob } from '../../../src/server/store/commands/job-changes.ts'
 import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
 import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
@@ -33,7 +32,7 @@ export class WorkflowProducer {
     const stage = this.#stage
     const client = new NumberedClient(stage, this.#random)
     while (!stage.isHealed) {
-      if (stage.model.version >= since.workflows) void client.send([storeCommand(this.#command())])
+      void client.send([storeCommand(this.#command())])
       const ofUnread = this.#commandForUnread()
       if (ofUnread !== undefined) void client.send([storeCommand(ofUnread)])
       await stage.sleep(this.#random.exponential(350))
@@ -43,7 +42,7 @@ export class WorkflowProducer {
   /** Sets `onUnread`, also after the deletion of a queue, and clears its jobs away. */
   #commandForUnread(): TableCommand | undefined {
     const { model } = this.#stage
-    if (model.version < since.unreadMessages || !this.#random.chance(0.3)) return undefined
+    if (!this.#random.chance(0.3)) return undefined
     const queue = queueNames.find((name) => model.queue(name).settings.onUnread === null)
     if (queue !== undefined)
       return { op: 'configure', queue, settings: { onUnread: { queue: unreadQueue, name: 'größe' } } }

@@ -1,7 +1,6 @@
-// One attempt of a handler of cluster version 10: steps with their own tries, and waits in parallel. As with the real
+// One attempt of a workflow's handler: steps with their own tries, and waits in parallel. As with the real
 // client, it runs from the top in every attempt, never ends a wait itself, and knows its past only from its records.
 
-import { since } from '../../../src/common/cluster-version.ts'
 import type { SessionEvent } from '../../../src/server/node/contract.ts'
 import type { AddJob, AskedWait } from '../../../src/server/store/commands/job-changes.ts'
 import type { Transaction } from '../../../src/server/store/commands/transaction.ts'
@@ -13,12 +12,12 @@ type Attempt = Extract<SessionEvent, { readonly type: 'job' }>
 
 /**
  * What a handler does, in this order. The data of its job names them. It waits for `children`, the message `paid` and
- * the sleep `nap` together. With `race`, it goes on after the first of them. From cluster version 11 on, `remind`
- * is one wait for either of two messages. A further part, `detach`, adds children for which it does not wait.
+ * the sleep `nap` together. With `race`, it goes on after the first of them. `remind` is one wait for either of two
+ * messages. A further part, `detach`, adds children for which it does not wait.
  */
 export const workflowParts = ['charge', 'children', 'paid', 'nap', 'race', 'remind', 'ship'] as const
 
-const kindOfWait = { children: 'children', paid: 'message', nap: 'sleep', remind: 'sleep' } as const
+const kindOfWait = { children: 'children', paid: 'message', nap: 'sleep' } as const
 type WaitName = keyof typeof kindOfWait
 const prefixOfEnd = { children: 'kids!', message: 'wait!', sleep: 'step:' }
 const childCount = 3
@@ -56,7 +55,7 @@ export class Workflow {
       (await this.#step('charge')) ??
       (await this.#detach()) ??
       (await this.#wait(['children', 'paid', 'nap'])) ??
-      (await this.#remind()) ??
+      this.#remind() ??
       this.#failureOfChildren() ??
       (await this.#step('ship'))
     )
@@ -88,8 +87,7 @@ export class Workflow {
   /** With `held`, a wrong release holds the job before it gets to a message. The model has no holds in a full store. */
   #hold(): Outcome | null {
     const { stage, process } = this.#session
-    if (stage.isHealed || stage.model.version < since.workflowVersions || stage.model.maxBytes < smallStoreBytes)
-      return null
+    if (stage.isHealed || stage.model.maxBytes < smallStoreBytes) return null
     if (!this.#has('held')) return null
     const hasMessage = [...this.#records.values()].some(({ received, message }) => received || message !== undefined)
     if (!hasMessage || process.random.chance(0.25)) return null
@@ -140,7 +138,7 @@ export class Workflow {
     const open = asked.filter((name) => !this.#records.has(prefixOfEnd[kindOfWait[name]] + name))
     if (open.length === 0 || (this.#has('race') && open.length < asked.length)) return null
     if (open.includes('children') && !(await this.#addChildren('children'))) return passedOn
-    // A worker of release 0.5 shares the queue.
+    // The store still takes this form of a sleep, which old logs hold.
     if (open.includes('nap') && !stage.isHealed && process.random.chance(0.1))
       return { outcome: 'snoozed', retryInMs: 500, leavesGroup: true, meta: [['step:nap', '{}']] }
     // Each attempt asks for other durations, but only the first ones count.
@@ -148,9 +146,8 @@ export class Workflow {
     return this.#suspend(open.map((name) => ({ kind: kindOfWait[name], name, durationMs: durationOf(name) })))
   }
 
-  async #remind(): Promise<Outcome | null> {
-    const { stage, process } = this.#session
-    if (stage.model.version < since.waitForAny) return await this.#wait(['remind'])
+  #remind(): Outcome | null {
+    const { process } = this.#session
     if (!this.#has('remind') || this.#records.has('any!remind')) return null
     const durationMs = process.random.pick([0, 500, 1500, 4000])
     return this.#suspend([{ kind: 'message', name: 'remind', messages: ['paid', 'größe'], durationMs }])

@@ -50,7 +50,6 @@ const withoutReference = [
   'answers reach their proposer',
   'the saved commit index is true',
   'only committed entries are relayed',
-  'new fields wait for their version',
   'a confirmed node has lost nothing',
   'a majority confirms each read',
   'snapshots hold what is committed',
@@ -102,7 +101,7 @@ export class Aftermath {
     world.applies = (invariant) => {
       if (staleReads.has(invariant)) disks.readWasStale()
       if (firstSigns.has(invariant)) disks.excuseFork()
-      return !this.hasBegun || (!ended.has(invariant) && disks.limit !== 'earlier release')
+      return !this.hasBegun || !ended.has(invariant)
     }
   }
 
@@ -134,7 +133,7 @@ export class Aftermath {
 
   /** `text` is the node's store, as in a snapshot at this index. */
   checkStore(id: string, index: number, text: string): void {
-    if (!this.hasBegun || index === 0 || this.#disks.limit === 'earlier release') return
+    if (!this.hasBegun || index === 0) return
     const last = this.#disks.branches.entryAt(id, index)
     if (last !== undefined && !this.#digests.has(last)) this.#replay(id, index)
     if (this.#digests.get(last) !== digestOfText(text)) this.#violated(`${id} has another store at ${index}`)

@@ -3,15 +3,8 @@
 
 import { type EntryId, isUpToDate } from '../../../src/server/raft/entry.ts'
 
-/** The limits of the first promise. With an earlier release, the second one ends too. */
-export type Limit =
-  | 'no boot'
-  | 'timeout'
-  | 'sole voter'
-  | 'two voters become three'
-  | 'frozen leader'
-  | 'second disk'
-  | 'earlier release'
+/** The limits of the first promise. */
+export type Limit = 'no boot' | 'timeout' | 'sole voter' | 'two voters become three' | 'frozen leader' | 'second disk'
 
 /** How far a node has come: its term, and the end of its log. */
 export interface Reach {

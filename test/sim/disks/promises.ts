@@ -20,7 +20,7 @@ export interface WatchedProcess {
   /** Whether the process has run for as long as a node waits after a boot. */
   readonly hasWaited: () => boolean
   /** The disk has gone back since the last start. `evident`: with a boot, or with a torn end. */
-  readonly loss: 'evident' | 'no boot' | 'earlier release' | null
+  readonly loss: 'evident' | 'no boot' | null
 }
 
 /** A read that a former leader has confirmed is answered within its timeout, and one pause of its node. */
@@ -63,15 +63,14 @@ export class DiskPromises {
 
   /** The limit that would excuse a fork now, or has excused one. Null: the first promise applies. */
   get limit(): Limit | null {
-    if (this.#exposure === null) return null
-    return this.#losses.some(({ limit }) => limit === 'earlier release') ? 'earlier release' : this.#exposure.limit
+    return this.#exposure?.limit ?? null
   }
 
   /** Does nothing while the first promise applies. */
   excuseFork(): void {
     if (this.limit === null) return
     this.hasExcusedFork = true
-    this.#world.excuse(this.limit === 'earlier release' ? this.limit : 'fork')
+    this.#world.excuse('fork')
   }
 
   /** Call it before `excuseFork`, when the sign of a fork is a stale read. */

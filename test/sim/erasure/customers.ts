@@ -1,7 +1,6 @@
 // The part of a history in which customers ask to be forgotten. Two desks write, delete and erase during the faults, so
 // their erasures overlap. After the faults, a last erasure must complete.
 
-import { since } from '../../../src/common/cluster-version.ts'
 import { Requests } from '../instances/requests.ts'
 import type { Member } from '../member.ts'
 import type { Site } from '../site.ts'
@@ -37,13 +36,13 @@ export class Customers {
     site.await('an erasure completes', withinMs, () => {
       if (isComplete || site.aftermath.hasBegun) return null
       remedies.apply(erasures.holders)
-      return `in cluster version ${site.invariants.model.version}, the holders are ${JSON.stringify(erasures.holders)}`
+      return `the holders are ${JSON.stringify(erasures.holders)}`
     })
   }
 
   async #run(desk: Desk, number: number): Promise<void> {
     const site = this.#site
-    const { world, profile, invariants } = site
+    const { world, profile } = site
     const random = world.random(`customers ${number}`)
     const requests = new Requests(site, random)
     this.#busyDesks++
@@ -51,7 +50,6 @@ export class Customers {
       await requests.pause(profile.safetyMs / 12)
       this.#erasures.check()
       if (site.isHealed) break
-      if (invariants.model.version < since.erasures) continue
       await desk.serve()
       await desk.forget()
       const untilMs = world.nowMs + random.between(0, profile.safetyMs / 2)
@@ -63,7 +61,7 @@ export class Customers {
   /** The last customer also makes a history count in which the faults let no write through. */
   async #forgetAll(): Promise<void> {
     const requests = new Requests(this.#site, this.#site.world.random('last customer'))
-    while (this.#busyDesks > 0 || this.#site.invariants.model.version < since.erasures) await requests.pause(20)
+    while (this.#busyDesks > 0) await requests.pause(20)
     await this.#desks[0]?.serve()
     await Promise.all(this.#desks.map((desk) => desk.forget()))
     await this.#erasures.erase()

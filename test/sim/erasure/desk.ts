@@ -1,7 +1,6 @@
 // An application that serves one customer after the other. It puts marks into keys, commands and every part of a job,
 // and later deletes all that it has. Each desk has its own keys and its own queue.
 
-import { since } from '../../../src/common/cluster-version.ts'
 import type { NewCommand } from '../../../src/server/node/contract.ts'
 import { encodeSet, encodeStoreCommand } from '../../../src/server/store/command.ts'
 import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
@@ -78,8 +77,8 @@ export class Desk implements Watcher {
       this.#write(storeCommand({ op: 'transactions', list: [{ changes }] }))
     await Promise.all([
       change({ op: 'add', queue, id, json: this.#json('data'), meta: [['note', this.#json('meta')]] }),
-      this.#requests.ask(reachable(this.#site), ({ store, sessions }) =>
-        store.version < since.erasures ? null : sessions.open(session, null, this.#erasures.timeoutMs),
+      this.#requests.ask(reachable(this.#site), ({ sessions }) =>
+        sessions.open(session, null, this.#erasures.timeoutMs),
       ),
     ])
     await Promise.all([
@@ -112,7 +111,6 @@ export class Desk implements Watcher {
   async #write(command: NewCommand): Promise<boolean> {
     await this.#requests.pause(2)
     const answer = await this.#requests.ask(reachable(this.#site), (node) => {
-      if (node.store.version < since.erasures) return null
       if (command.key) this.#site.invariants.proposed(command)
       return node.proposeCommitted(command, this.#erasures.timeoutMs)
     })

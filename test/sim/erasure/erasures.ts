@@ -2,7 +2,6 @@
 // that member may hold a mark that was deleted before the erasure. A complete erasure also clears all later members.
 
 import { basename } from 'node:path'
-import { since } from '../../../src/common/cluster-version.ts'
 import { describeErasure } from '../../../src/server/node/status/erasure-holders.ts'
 import { nodeName } from '../../../src/server/raft/configuration.ts'
 import type { Erasure } from '../../../src/server/status/erasure.ts'
@@ -96,10 +95,7 @@ export class Erasures implements Watcher {
     const command = { kind: 'store', payload: encodeStoreCommand({ op: 'erase' }) } as const
     for (;;) {
       await this.#requests.pause(20)
-      // The API refuses the request in the same way.
-      const answer = await this.#requests.ask(reachable(this.#site), (node) =>
-        node.store.version < since.erasures ? null : node.propose(command, this.timeoutMs),
-      )
+      const answer = await this.#requests.ask(reachable(this.#site), (node) => node.propose(command, this.timeoutMs))
       if (answer !== null && (answer.result as StoreResult).ok) return answer.index
     }
   }

@@ -1,7 +1,6 @@
 // The simulated operator follows the advice of an incomplete erasure. It never removes a member with an intact disk, so
 // each such member must complete the erasure.
 
-import { newestVersion, since } from '../../../src/common/cluster-version.ts'
 import { MembershipError } from '../../../src/server/base/errors.ts'
 import { nodeName } from '../../../src/server/raft/configuration.ts'
 import type { Erasure } from '../../../src/server/status/erasure.ts'
@@ -28,7 +27,6 @@ export class Remedies {
     for (const member of members) followAdvice(member, members)
     if (world.nowMs < this.#nextMs) return
     this.#nextMs = world.nowMs + roundMs
-    if (invariants.model.version < since.erasures) this.#completeUpgrade()
     for (const { id: name, reason, remedy } of holders) {
       const member = this.#memberNamed(name)
       if (remedy?.includes('raft-sidecar remove')) this.#bringBackOrRemove(name, member)
@@ -36,17 +34,6 @@ export class Remedies {
       const repair = member && invariants.model.application.of(member.id).repair
       if (member !== undefined && repair?.state !== 'running') void this.#deleteCopies(member, reason)
     }
-  }
-
-  /** The cluster offers erasures only after every member has run a release that knows them. */
-  #completeUpgrade(): void {
-    const site = this.#site
-    for (const member of site.members) {
-      member.installedVersion = newestVersion
-      if (member.clusterVersion < since.erasures) member.stop()
-    }
-    const unreachable = site.leader?.node?.status().members.filter(({ reachable }) => !reachable) ?? []
-    for (const { id: name } of unreachable) this.#bringBackOrRemove(name, this.#memberNamed(name))
   }
 
   #memberNamed(name: string): Member | undefined {

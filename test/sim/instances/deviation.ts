@@ -1,7 +1,7 @@
 // One instance of the application goes wrong. An operator may repair it during the faults, and does so after them.
 // Before that, the cluster must have named the wrong results. Afterwards, all states are equal and no finding is left.
 
-import { since } from '../../../src/common/cluster-version.ts'
+import { floorVersion } from '../../../src/common/cluster-version.ts'
 import type { ComparedStates } from '../../../src/server/node/shared/application-views.ts'
 import { nodeName } from '../../../src/server/raft/configuration.ts'
 import type { Flaw } from '../invariants/state-text.ts'
@@ -88,8 +88,9 @@ export class Deviation {
 
   async #strike(): Promise<void> {
     const { members, invariants, profile } = this.#site
-    do await this.#requests.pause(profile.safetyMs / 4)
-    while (invariants.model.version < since.instances && !this.#site.isHealed)
+    await this.#requests.pause(profile.safetyMs / 4)
+    while (invariants.model.version < floorVersion && !this.#site.isHealed)
+      await this.#requests.pause(profile.safetyMs / 4)
     if (this.#site.isHealed) return
     const { app } = (this.#random.chance(0.5) ? this.#site.leader : undefined) ?? this.#random.pick(members)
     const { deviation } = this.#profile

@@ -1,12 +1,9 @@
-// What may leave a node: nothing of an instance that is set aside, and no new message for a node of an older release.
+// Nothing of an instance that is set aside may leave its node.
 // A node knows that its instance is set aside as soon as its store has applied the finding.
 
-import { since } from '../../../src/common/cluster-version.ts'
 import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
 import type { Member } from '../member.ts'
 import type { Site, Watcher } from '../site.ts'
-
-const newTypes: readonly PeerMessage['type'][] = ['HashesRequest', 'HashesResponse', 'QuoteRequest', 'QuoteResponse']
 
 export class Isolation implements Watcher {
   readonly #site: Site
@@ -42,15 +39,5 @@ export class Isolation implements Watcher {
     const { world, profile } = this.#site
     const forMs = world.trueMs - (this.#setAsideMs.get(id) ?? world.trueMs)
     return node?.status().role === 'leader' && forMs >= profile.raft.electionTimeoutMaxMs
-  }
-
-  received({ type, from, to }: PeerMessage): void {
-    if (!newTypes.includes(type)) return
-    const version = this.#site.memberOf(to)?.clusterVersion ?? since.instances
-    if (version < since.instances)
-      this.#site.world.violated(
-        'new messages wait for their version',
-        `${to} of version ${version} gets ${type} from ${from}`,
-      )
   }
 }

@@ -1,6 +1,6 @@
 // What the scripts about instances of the application share.
 
-import { since } from '../../../src/common/cluster-version.ts'
+import { floorVersion } from '../../../src/common/cluster-version.ts'
 import type { AppliedCommand } from '../../../src/server/node/contract.ts'
 import type { Finding } from '../../../src/server/store/application.ts'
 import type { Member } from '../member.ts'
@@ -32,7 +32,7 @@ export function play(cast: Cast, script: (scene: Scene, ...hosts: Host[]) => voi
   const settings = { raft: { ...calm.raft, ...cast.raft }, snapshots: { ...calm.snapshots, ...cast.snapshots } }
   return Scene.play({ ...calm, ...settings, learners, app }, (scene) => {
     const leader = scene.untilManaged()
-    scene.until('instances are compared', () => scene.invariants.model.version >= since.inheritedFindings)
+    scene.until('instances are compared', () => scene.invariants.model.version >= floorVersion)
     script(scene, ...([leader, ...scene.members.filter((member) => member !== leader)] as Host[]))
     scene.repairs.check()
     scene.run(0)

@@ -1,7 +1,6 @@
 // A simulated operator deploys releases of the application instance by instance, and rolls some of them back. A client
 // proposes commands that need a version. After the faults, every instance gets the newest release.
 
-import { since } from '../../../src/common/cluster-version.ts'
 import type { Member } from '../member.ts'
 import type { Site } from '../site.ts'
 import type { Random } from '../world/random.ts'
@@ -25,14 +24,12 @@ export class Releases {
     void this.#propose()
   }
 
-  /** Call it after the faults. A member that stays away, or an older sidecar, rightly holds the version back. */
+  /** Call it after the faults. A member that stays away rightly holds the version back. */
   complete(core: readonly Member[], withinMs: number): void {
     const { invariants } = this.#site
     this.#site.await('the version rises when every application knows it', withinMs, () => {
       const { version } = invariants.model.application
-      const isHeldBack =
-        invariants.model.version < since.instances ||
-        invariants.configuration.members.some(({ id }) => !core.some((member) => member.id === id))
+      const isHeldBack = invariants.configuration.members.some(({ id }) => !core.some((member) => member.id === id))
       return isHeldBack || version === newestRelease ? null : `version ${version} is in force`
     })
   }

@@ -1,10 +1,8 @@
 // A follower may commit what its leader has told, before that leader knows of it. So a told entry must be durable on
 // the leader, and it counts like a committed one when a node is confirmed after a boot.
 
-import { since } from '../../../src/common/cluster-version.ts'
 import type { NodeId } from '../../../src/server/raft/entry.ts'
 import type { AppendEntries } from '../../../src/server/raft/messages.ts'
-import type { Model } from '../model/model.ts'
 import type { CommittedLog } from './committed-log.ts'
 import type { Truth } from './truth.ts'
 
@@ -16,24 +14,19 @@ interface Boot {
 export class EarlyCommits {
   readonly #truth: Truth
   readonly #log: CommittedLog
-  readonly #model: Model
   /** The highest told index of each term. */
   readonly #told = new Map<number, number>()
   /** How far the cluster was when each node started. */
   readonly #boots = new Map<NodeId, Boot>()
 
-  constructor(truth: Truth, log: CommittedLog, model: Model) {
+  constructor(truth: Truth, log: CommittedLog) {
     this.#truth = truth
     this.#log = log
-    this.#model = model
   }
 
   sent({ from, term, toldIndex }: AppendEntries): void {
     if (toldIndex === undefined) return
     const { world } = this.#truth
-    const { version } = this.#model
-    if (version < since.earlyCommit)
-      world.violated('new fields wait for their version', `${from} tells an index in cluster version ${version}`)
     if (toldIndex <= (this.#told.get(term) ?? 0)) return
     this.#told.set(term, toldIndex)
     if (this.#truth.record(from).durable[toldIndex] !== term)

@@ -2,7 +2,6 @@
 // as flawed, so these checks know which side is right.
 
 import { isDeepStrictEqual } from 'node:util'
-import { since } from '../../../src/common/cluster-version.ts'
 import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
 import type { NodeEvent } from '../../../src/server/node/ports.ts'
 import { quorum, voterIds } from '../../../src/server/raft/configuration.ts'
@@ -73,11 +72,10 @@ export class Instances {
    * A copy is a witness only if no finding was known about its source. Wrong results that begin after such a copy look
    * the same as a fault of the other side. Digests never have that excuse.
    */
-  copiedFlaw(id: NodeId, flaw: Flaw, clusterVersion: number): void {
+  copiedFlaw(id: NodeId, flaw: Flaw): void {
     const isDisputed = this.#disputedCopies.has(id)
     if (isDisputed) this.#truth.world.reached('disputed state copied')
-    else if (clusterVersion < since.inheritedFindings || (flaw === 'shown' && this.#model.of(id).copy !== undefined))
-      this.#wrongWitnesses.add(id)
+    else if (flaw === 'shown' && this.#model.of(id).copy !== undefined) this.#wrongWitnesses.add(id)
     this.flawed.add(id)
   }
 

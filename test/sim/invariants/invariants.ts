@@ -84,7 +84,7 @@ export class Invariants {
       onCommit()
     })
     this.#promises = new Promises(this.#truth, this.#log)
-    this.#earlyCommits = new EarlyCommits(this.#truth, this.#log, this.model)
+    this.#earlyCommits = new EarlyCommits(this.#truth, this.#log)
     this.#readQuorums = new ReadQuorums(this.#truth)
     this.#saves = new Saves(this.#truth)
     this.#stores = new Stores(this.#truth, this.#log)

@@ -5,7 +5,7 @@
 // entry. The rows of sessions, locks, schedules and queues on every node must equal those of the witness.
 
 import { crc32 } from 'node:zlib'
-import { since } from '../../../src/common/cluster-version.ts'
+import { floorVersion, since } from '../../../src/common/cluster-version.ts'
 import type { Entry } from '../../../src/server/raft/entry.ts'
 import type { ApplicationCommand } from '../../../src/server/store/application.ts'
 import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
@@ -45,7 +45,6 @@ interface Fields {
 
 const dayMs = 24 * 60 * 60 * 1000
 const minuteMs = 60 * 1000
-const fairBlameOps = ['silence', 'disk-full', 'end-pauses', 'free-ids', 'delete-queue']
 
 /** Identifies a command. The simulated nodes use the same digest. */
 export function digestOf(kind: string, payload: Uint8Array): string {
@@ -210,42 +209,30 @@ export class ReferenceStore {
         this.#maxKeys = maxKeys
         return { ok: true }
       case 'compare':
-        if (model.version < since.storeComparison) this.#findings.violated('new entries wait for their version', head)
         return { ok: true, comparedIndex: at }
       case 'version':
-        if (model.version === since.commandsAndKeys && version > since.commandsAndKeys)
-          this.#findings.reached('version raised from 5')
+        if (model.version > 0 && model.version < floorVersion && version >= floorVersion)
+          this.#findings.reached('old store raised to the floor')
         if (version > model.version) model.rises.push({ version, index: at })
         model.version = Math.max(model.version, version)
         return { ok: true }
       case 'erase':
-        if (model.version < since.erasures) this.#findings.violated('new entries wait for their version', head)
         values.sweep()
         for (const skipped of this.#skipped.keys()) this.#skipped.set(skipped, 'The reason was erased')
         model.application.erase()
         return { ok: true }
       case 'roster':
-        if (model.version < since.keptMembers) this.#findings.violated('new entries wait for their version', head)
-        return { ok: true }
       case 'listeners':
-        if (model.version < (head.includes('"safeIndexes"') ? since.lulls : since.listeners))
-          this.#findings.violated('new entries wait for their version', head)
         return { ok: true }
       case 'application-version':
       case 'instances':
       case 'repair':
       case 'copy-instance':
       case 'compare-instances':
-        if (model.version < (op === 'copy-instance' ? since.inheritedFindings : since.instances))
-          this.#findings.violated('new entries wait for their version', head)
         return model.application.execute(JSON.parse(head) as ApplicationCommand, at, clusterTimeMs)
       case 'transaction-lines':
-        if (model.version < (value.some(hasTexts) ? since.unescapedLines : since.shortTransactions))
-          this.#findings.violated('new entries wait for their version', head)
         return model.execute({ op: 'transactions', list: value.map(transactionOf) }, found)
       default:
-        if (model.version < (fairBlameOps.includes(op) ? since.fairBlame : since.tables))
-          this.#findings.violated('new entries wait for their version', head)
         return model.execute(JSON.parse(head) as TableCommand, found)
     }
   }

@@ -1,7 +1,6 @@
 // The operator of the listeners deploys broken releases, restores old backups of their databases, redelivers and skips.
 // It checks that each answer of a node says what has really happened.
 
-import { since } from '../../../src/common/cluster-version.ts'
 import { RedeliveryError, SkipError } from '../../../src/server/base/errors.ts'
 import { nodeName } from '../../../src/server/raft/configuration.ts'
 import { Requests } from '../instances/requests.ts'
@@ -130,13 +129,12 @@ export class ListenerOperator {
 
   async #skip(host: Host, index: number, mode: 'plain' | 'strict'): Promise<void> {
     const { world, invariants } = this.#site
-    const haveListeners = invariants.model.version >= since.listeners
     const command = host.listener.inbox.entryAt(index)
     const owners = this.#hosts.map(({ owner }) => owner)
     const told = await this.#requests.ask([host], (node) =>
       node.skip(index, mode, this.#timeoutMs).catch(nullFor(SkipError)),
     )
-    if (told === null || !haveListeners) return
+    if (told === null) return
     const violated = (what: string) =>
       world.violated('a skip reports true states', `The ${mode} skip of ${index} at ${host.id} ${what}`)
     if (invariants.committed(index)?.skippedAt !== told.index) violated(`is not entry ${told.index}`)

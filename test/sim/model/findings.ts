@@ -4,7 +4,7 @@
 import type { Excuse } from '../exemptions.ts'
 
 export const sessionSituations = [
-  'version raised from 5',
+  'old store raised to the floor',
   'follower committed early',
   'transaction applied',
   'condition failed',

@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { floorVersion } from '../../../src/common/cluster-version.ts'
 import { ProposalError } from '../../../src/server/base/errors.ts'
 import type { TransportEvents } from '../../../src/server/node/ports.ts'
 import type { Save } from '../../../src/server/raft/work.ts'
@@ -76,7 +77,7 @@ test('a node knows the version of a peer that stops during the handshake', async
     { sent: ignore, received: ignore, accepted: ignore },
   )
   const transports = new Map(
-    [['n1', 6] as const, ['n2', 5] as const].map(([id, version], i) => {
+    [['n1', floorVersion + 1] as const, ['n2', floorVersion] as const].map(([id, version], i) => {
       network.add(id, id)
       return [id, network.transport({ id, owner: new Owner(id, i + 1), version, cluster: () => null })]
     }),
@@ -105,7 +106,7 @@ test('a node knows the version of a peer that stops during the handshake', async
       resolve()
     })
   })
-  assert.deepEqual(versions, [5])
+  assert.deepEqual(versions, [floorVersion])
 })
 
 // Seeds 591201100 and 591201854, a false alarm of the checker: it did not know that a large snapshot waits.

@@ -93,7 +93,6 @@ class WholeStackHistory {
     programs.hosts = () => members.filter((member) => member.isMember && !away.includes(member))
     // The operator must learn of machines that have joined.
     if (members.some(({ isFounder }) => !isFounder)) void programs.operator?.stop()
-    if (away.some(({ isFounder }) => isFounder) && this.#staysWithoutVersion() && world.excuse('absent founder')) return
     this.#await('no call hangs', () => this.#openTask())
     if (!this.#isOpen) return
     for (const program of programs.all) {
@@ -105,14 +104,6 @@ class WholeStackHistory {
     world.run(world.nowMs + 1, () => false)
     const missing = () => this.#workloads.map((workload) => workload.missing?.()).find((what) => what) ?? null
     this.#await('all work ends', () => this.#openTask() ?? missing())
-  }
-
-  /** A leader sets the first cluster version when it has heard from every member. Sessions and jobs need it. */
-  #staysWithoutVersion(): boolean {
-    const { world, invariants } = this.site
-    const hasVersion = () => invariants.model.version > 0
-    if (!hasVersion()) world.run(world.nowMs + endsWithinMs / world.pace, hasVersion)
-    return !hasVersion()
   }
 
   /** The wrong clock of a sole voter may have moved the timestamps by years. Delays wait until the clocks get there. */

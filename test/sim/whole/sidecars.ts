@@ -1,7 +1,6 @@
 // Puts the real API and the real delivery around each simulated node, as src/server/sidecar/ does around a real one.
 
 import Fastify from 'fastify'
-import { since } from '../../../src/common/cluster-version.ts'
 import { type Api, createApi } from '../../../src/server/api/server.ts'
 import { type Application, connectApplication, connectListener } from '../../../src/server/delivery/application.ts'
 import type { RaftNode } from '../../../src/server/node/node.ts'
@@ -25,8 +24,6 @@ const cluster = 'simulated'
 Fastify()
 
 export class Sidecars implements Stack {
-  /** The applications use workflows with versions, and `wait=delivered`. */
-  readonly oldestVersion = since.listeners
   /** Ends the other processes of a machine. */
   onPowerLoss: (member: Member) => void = () => {}
   readonly #world: World

@@ -325,7 +325,7 @@ export class Application {
     if (flaw !== undefined && !this.#invariants.instances.flawed.has(this.#name))
       this.#world.reached('wrong state spread')
     this.#flaw = flaw
-    if (flaw !== undefined) this.#invariants.instances.copiedFlaw(this.#name, flaw, this.#invariants.model.version)
+    if (flaw !== undefined) this.#invariants.instances.copiedFlaw(this.#name, flaw)
   }
 
   #pause(owner: Owner): Promise<void> {

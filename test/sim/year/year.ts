@@ -2,15 +2,13 @@
 // seconds around midnight, and the clocks jump over the rest.
 
 import assert from 'node:assert/strict'
-import { clusterVersions, newestVersion } from '../../../src/common/cluster-version.ts'
+import { newestVersion } from '../../../src/common/cluster-version.ts'
 import { signed } from '../../../src/server/store/audit/signature.ts'
 import { storeCommand } from '../coordination/stage.ts'
 import type { Member } from '../member.ts'
 import type { Profile } from '../profile.ts'
-import { Rollout } from '../rollout.ts'
 import { calmProfile, type Scene } from '../scene.ts'
 import { epochMs } from '../world/clock.ts'
-import { Random } from '../world/random.ts'
 import { dayMs, hourMs, nodeOf, problemsOf, send, settle, skip, start, stop, timeoutMs, transaction } from './kit.ts'
 import { Visit } from './visit.ts'
 
@@ -19,11 +17,8 @@ export const cycleDays = 28
 export const upgradeDay = 10
 const keepMs = 23 * hourMs
 
-/** Takes the first seed from this one on with which the nodes begin with the previous release. */
+/** The nodes begin with the previous release. */
 export function yearProfile(seed: number): Profile {
-  const earlier = clusterVersions.filter((version) => version < newestVersion)
-  const rollout = new Rollout(new Random(seed, 'rollout'), { earlier, mayReturn: false, isBrisk: true })
-  if (rollout.versionOf('n1') !== newestVersion - 1) return yearProfile(seed + 1)
   const calm = calmProfile(3)
   const machine = { deterministic: true, digest: true, firstRelease: 1, isUpgraded: true }
   return {

@@ -72,8 +72,8 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
     ...bug(
       'proposals taken before every key of the log is known',
       'server/node/writes/routing.ts',
-      'if (store.appliedIndex < role.noopIndex) return',
-      '',
+      'if (!this.#core.isReadyLeader) return',
+      'if (this.#core.isBelowFloor) return',
     ),
     directed:
       'test/alone/node/whole/writes/keys.test.ts: a new leader appends no proposals before it knows every key of its log',
@@ -219,13 +219,6 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       'test/alone/node/whole/disk/install-snapshot.test.ts: the result of a command is unknown when the application was restored from a snapshot that covers it',
   },
   ...withSessions([
-    // Keys and transactions
-    bug(
-      'byte limit written before the version was raised',
-      'server/node/writes/leader-changes.ts',
-      'store.version >= since.storeLimit && ',
-      '',
-    ),
     // Numbered keys
     bug(
       'numbered key accepted below the floor',

@@ -3,7 +3,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../src/common/cluster-version.ts'
 import type { TransactionChange } from '../../../../src/server/store/commands/transaction.ts'
 import { backlogSituations } from '../../model/findings.ts'
 import { calmProfile, Scene } from '../../scene.ts'
@@ -48,7 +47,7 @@ function drain(scene: Scene): readonly string[] {
   const stage = new Stage(world, members, invariants)
   // All handlers succeed, so nothing stays of a job.
   stage.isHealed = true
-  scene.until('the cluster has its limit', () => model.version >= since.roomRules && model.maxBytes === maxStoreBytes)
+  scene.until('the cluster has its limit', () => model.maxBytes === maxStoreBytes)
   const added = fill(scene, stage, random)
   let peakBytes = 0
   scene.watchers.push({

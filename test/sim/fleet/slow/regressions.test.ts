@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../src/common/cluster-version.ts'
+import { floorVersion } from '../../../../src/common/cluster-version.ts'
 import { isMember } from '../../../../src/server/raft/configuration.ts'
 import { isApplied, Stage } from '../../coordination/stage.ts'
 import { watchGaining } from '../../gaining.ts'
@@ -13,13 +13,13 @@ import { leaveTogether } from '../leaving.ts'
 
 // The learner stopped fetching as soon as its source named the leader, because its own log still said that the leader
 // sends it everything.
-test('a learner that has missed the upgrade receives a snapshot that takes long', () => {
+test('a learner that has missed the change to managed voters receives a snapshot that takes long', () => {
   const calm = calmProfile(4)
   const snapshots = { threshold: 10, bytesPerSecond: 1000, chunkBytes: 1024 }
   return Scene.play({ ...calm, learners: 1, snapshots, raft: { ...calm.raft, maxLogEntries: 0 } }, (scene) => {
     const learner = scene.members[3] as Member
     scene.watchers.push({
-      committed: () => scene.invariants.model.version >= since.managedVoters && !scene.isHealed && learner.crash(),
+      committed: () => scene.invariants.model.version >= floorVersion && !scene.isHealed && learner.crash(),
     })
     const leader = scene.untilManaged()
     const write = () => scene.world.soon(scene.world.nature, () => void scene.write(leader))

@@ -2,16 +2,13 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../src/common/cluster-version.ts'
 import { freeAfterMs } from '../../../../src/server/node/services/sessions/local-session.ts'
 import { encodeSet } from '../../../../src/server/store/command.ts'
 import { Steps } from '../../disks/kit.ts'
-import { restart } from '../../instances/kit.ts'
 import type { Member } from '../../member.ts'
-import { Scene } from '../../scene.ts'
+import type { Scene } from '../../scene.ts'
 import { nodeOf, send, timeoutMs } from '../../year/kit.ts'
-import { type Cast, count, openSession, play, settled, steadyProfile } from '../kit.ts'
-import { write } from '../operations.ts'
+import { type Cast, openSession, play, steadyProfile } from '../kit.ts'
 
 const three = steadyProfile(3)
 const { heartbeatIntervalMs } = three.raft
@@ -114,33 +111,4 @@ test('a follower whose disk goes back is confirmed only when it again holds what
     scene.until('the leader has the key', () => Boolean(nodeOf(L).store.get('precious')))
     scene.network.heal()
     steps.assertSafe(scene.members)
-  }))
-
-test('a mixed cluster works and can roll back, and commits early only after its last upgrade', () =>
-  Scene.play(three, (scene) => {
-    const [older, newer] = [since.earlyCommit - 1, since.earlyCommit]
-    const [first, second, third] = scene.members as [Member, Member, Member]
-    const install = (version: number, ...members: Member[]) => {
-      for (const member of members) {
-        member.installedVersion = version
-        restart(scene, member, 'crash')
-      }
-    }
-    const assertWorks = (version: number, hops: string) => {
-      for (const leader of scene.members) {
-        scene.result(nodeOf(settled(scene).L).transferLeadership(leader.id, timeoutMs))
-        const { A, B } = settled(scene)
-        assert.deepEqual([nodeOf(A).store.version, count(scene, write(scene, A))], [version, hops])
-        const { commitIndex } = nodeOf(A)
-        assert.ok(scene.result(nodeOf(B).readBarrier('store', timeoutMs)) >= commitIndex)
-      }
-    }
-    install(older, third)
-    assertWorks(older, '4h+1s')
-    install(older, first, second)
-    assertWorks(older, '4h+1s')
-    install(newer, third)
-    assertWorks(older, '4h+1s')
-    install(newer, first, second)
-    assertWorks(newer, '2h+1s')
   }))

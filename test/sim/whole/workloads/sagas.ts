@@ -2,7 +2,6 @@
 // a risk. Every saga must end, and every accepted message must be received or reported.
 // saga-workflow.ts has the handlers.
 
-import { since } from '../../../../src/common/cluster-version.ts'
 import {
   type JobInfo,
   SidecarError,
@@ -82,8 +81,6 @@ export class Sagas implements Workload {
 
   async #add(program: Program): Promise<void> {
     const { raft, random } = program
-    // An older cluster lets the children of a failed job continue, and loses the message of a held one.
-    if (this.#setting.site.invariants.model.version < Math.max(since.shelvedChildren, since.unseenMessages)) return
     if (!(await this.#configure(program))) return
     const saga: Tracked = {
       ...drawSaga(program.mark('s'), random),
