@@ -8,7 +8,7 @@ import { hasCode, messageOf } from '../server/base/errors.ts'
 import { roles } from '../server/config/roles.ts'
 import { decodeText } from '../server/config/text.ts'
 import { parseHttpUrl } from '../server/config/urls.ts'
-import { hasPlaceholder } from '../server/config/written-forms.ts'
+import { hasUnexpandedVariable } from '../server/config/written-forms.ts'
 import { CliFailure, usageError } from './failure.ts'
 import { losslessJson } from './number-text.ts'
 
@@ -116,7 +116,7 @@ export async function readToken(path: string, stdin: AsyncIterable<Uint8Array>):
   // `raft-sidecar token` prints a name and a role before the token.
   const [, role = '', named = ''] = /^\S+[ \t]+(\S+)[ \t]+(\S+)$/.exec(text) ?? []
   const token = roles.some((each) => each === role.toLowerCase()) ? named : text
-  if (hasPlaceholder(token))
+  if (hasUnexpandedVariable(token))
     throw usageError(`${nameOf(path)} has a variable, which only a shell replaces: write the token itself`)
   if (!/^[\x21-\x7e]+$/.test(token) || token.length > maxTokenBytes)
     throw usageError(

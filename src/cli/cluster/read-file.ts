@@ -11,7 +11,7 @@ import { roles, type TokenRole } from '../../server/config/roles.ts'
 import { knownNames } from '../../server/config/settings.ts'
 import { decodeText } from '../../server/config/text.ts'
 import { whyNoName } from '../../server/config/tokens.ts'
-import { hasPlaceholder } from '../../server/config/written-forms.ts'
+import { hasUnexpandedVariable } from '../../server/config/written-forms.ts'
 import { checkServiceSettings } from './check-settings.ts'
 import { type Deb, readDeb } from './deb.ts'
 import {
@@ -208,7 +208,8 @@ function text(value: unknown, where: string): string {
   if (value === undefined || value === null || value === '') return wrong(`${where} is missing`)
   if (typeof value !== 'string' || /[\p{Cc}\u201c\u201d]/u.test(value.trim()))
     return wrong(`write ${where} as one line of text, in straight quotes`)
-  if (hasPlaceholder(value)) wrong(`${where} has a variable, which only a shell replaces. Write the value itself`)
+  if (hasUnexpandedVariable(value))
+    wrong(`${where} has a variable, which only a shell replaces. Write the value itself`)
   return value.trim()
 }
 

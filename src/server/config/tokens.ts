@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
 import { anonymousCaller, apiTokenCaller, roles, type Token, type TokenRole } from './roles.ts'
 import { decodeText, hashComment } from './text.ts'
-import { hasPlaceholder } from './written-forms.ts'
+import { hasUnexpandedVariable } from './written-forms.ts'
 
 const prefix = 'token_'
 const maxFileLength = 1024 * 1024
@@ -77,7 +77,7 @@ function parseLine(content: string): Token | string | null {
   const why = whyNoName(name)
   if (why !== null) return `has an invalid name: ${why}`
   if (/^["'`]/.test(token)) return 'has quotes around its token. Remove them'
-  if (hasPlaceholder(token)) return 'has a variable, which only a shell replaces. Write the token itself'
+  if (hasUnexpandedVariable(token)) return 'has a variable, which only a shell replaces. Write the token itself'
   if (!/^[\x21-\x7e]{16,512}$/.test(token))
     return 'has an invalid token. Give 16 to 512 visible ASCII characters, as `raft-sidecar token NAME ROLE` does'
   return { name, role, token }

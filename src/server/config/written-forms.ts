@@ -51,10 +51,10 @@ export function checkMeaning(name: string, value: string, workingDirectory: stri
 
 /** Refuses a placeholder, which every reader of the template would know. A comment among headers may have one. */
 export function checkSecret(name: string, value: string, problems: SettingProblems): void {
-  if (hasPlaceholder(value.replace(/^[ \t]*#.*/gm, '')))
+  if (hasUnexpandedVariable(value.replace(/^[ \t]*#.*/gm, '')))
     problems.add(name, undefined, 'has a variable, which only a shell replaces: write the secret itself')
 }
 
-export function hasPlaceholder(text: string): boolean {
+export function hasUnexpandedVariable(text: string): boolean {
   return placeholders.some((placeholder) => placeholder.test(text))
 }
