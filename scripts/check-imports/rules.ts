@@ -241,16 +241,6 @@ const filesWithFs = [
   'src/server/storage/directory/directory-lock.ts',
 ]
 
-/** Node.js 20.18 has these exports, and so do its types. But the first releases of Node.js 21 or 22 lack them. */
-const lateExports: Readonly<Record<string, readonly string[]>> = {
-  'node:crypto': ['hash'],
-  'node:path': ['matchesGlob'],
-  'node:stream': ['duplexPair'],
-  'node:util': ['parseEnv', 'styleText'],
-  'node:v8': ['queryObjects'],
-  'node:zlib': ['crc32'],
-}
-
 /** These files and folders import the modules that they block or replace. */
 const simulatorTrap = ['test/sim/world/trap.ts', 'test/sim/trap.test.ts', 'test/sim/whole/runtime/']
 /** The driver starts the processes that simulate, so it is outside of the simulation. */
@@ -261,7 +251,6 @@ const pureFolders = ['raft', 'store']
 const impureCommon = [
   'common/package.ts',
   'common/child-environment.ts',
-  'common/checksums.ts',
   'common/standard-webhooks.ts',
   'common/timeout.ts',
 ]
@@ -326,14 +315,11 @@ export function checkFile(file: string, source: string, routeFiles: readonly str
   return violations
 }
 
-function checkEverywhere(file: string, { specifier, names }: Import, target: string | null): string | null {
+function checkEverywhere(file: string, { specifier }: Import, target: string | null): string | null {
   if (target === 'src/main.ts') return 'main.ts is never imported'
   if (file.startsWith('scripts/') && target?.startsWith('test/'))
     return 'scripts/ imports nothing of test/: move what both need to scripts/harness/'
   if (!file.startsWith('src/')) return null
-  const late = names?.find((name) => lateExports[specifier]?.includes(name))
-  if (late !== undefined)
-    return `some accepted releases of Node.js lack ${late}: do without, as common/checksums.ts does`
   if (specifier === '?') return 'an import must name its module by a literal'
   if (target !== null && !target.startsWith('src/')) return `src/ imports nothing outside of it, such as ${specifier}`
   return null

@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
-import { crc32 } from '../../common/checksums.ts'
+import { crc32 } from 'node:zlib'
 import { exitCodes, FatalError } from '../../server/base/errors.ts'
 import { type DirectoryConfig, formatAddress } from '../../server/config/config.ts'
 import { latestOf } from '../../server/raft/beginning.ts'

@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { types } from 'node:util'
-import { crc32 } from '../../common/checksums.ts'
+import { crc32 } from 'node:zlib'
 import { machineLimits } from '../../common/machine-limits.ts'
 import { type Duration, millisecondsOf } from '../client/changes.ts'
 import { unroundedJson } from '../client/exact-json.ts'

@@ -1,6 +1,6 @@
 // The jobs that commands have added to one queue, and that may not have reached the queue yet. job-mover.ts moves them.
 
-import { crc32 } from '../../common/checksums.ts'
+import { crc32 } from 'node:zlib'
 
 /** A position in the sequence of all jobs that were ever added to an outbox. */
 export interface Mark {

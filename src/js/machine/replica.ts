@@ -1,7 +1,7 @@
 // Applies the commands of the log to one copy of a machine. It does no I/O and reads no clock, so equal commands give
 // equal results and equal snapshots. `apply` throws only when this release cannot do what the log demands.
 
-import { crc32 } from '../../common/checksums.ts'
+import { crc32 } from 'node:zlib'
 import { largestOf } from '../../common/lists.ts'
 import type { MachineUsage } from '../../common/machine-limits.ts'
 import { unroundedJson } from '../client/exact-json.ts'

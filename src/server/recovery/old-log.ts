@@ -1,6 +1,6 @@
 // Reads the log of one member of the cluster that a restore or a recovery replaces.
 
-import { crc32 } from '../../common/checksums.ts'
+import { crc32 } from 'node:zlib'
 import { exitCodes, FatalError } from '../base/errors.ts'
 import type { StoredSnapshot } from '../node/ports.ts'
 import type { Entry, EntryId } from '../raft/entry.ts'

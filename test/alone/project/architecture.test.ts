@@ -180,11 +180,6 @@ describe('the check reports', () => {
       "import { x } from '../../../test/helper.ts'",
       'src/ imports nothing outside of it, such as ../../../test/helper.ts',
     ],
-    [
-      'src/cli/a.ts',
-      "import { crc32, gzip } from 'node:zlib'",
-      'some accepted releases of Node.js lack crc32: do without, as common/checksums.ts does',
-    ],
     ['src/main.ts', 'const x = await import(name)', 'an import must name its module by a literal'],
     [
       'scripts/bench/a.ts',

@@ -13,12 +13,9 @@ import { ifUnanswered, maxRedials } from './unanswered-connection.ts'
 export function sendOver(url: string, closing: AbortSignal): Send {
   const target = targetOf(url)
   if (isCloudflareWorker() && target.socketPath === undefined) return sendWithFetch(new URL(url).origin, target)
-  if (target.protocol !== 'https:') return sendWith({ Agent, request }, target, closing)
-  let secure: Promise<Send> | undefined
-  return async (...sent) => {
-    secure ??= loadHttps().then((https) => sendWith(https, target, closing))
-    return await (await secure)(...sent)
-  }
+  // Only a client that needs TLS loads it. Jest refuses `import()`.
+  const transport = target.protocol === 'https:' ? process.getBuiltinModule('node:https') : { Agent, request }
+  return sendWith(transport, target, closing)
 }
 
 function isCloudflareWorker(): boolean {
@@ -35,11 +32,6 @@ function sendWithFetch(origin: string, { auth }: RequestOptions): Send {
 interface Transport {
   readonly Agent: typeof Agent
   readonly request: typeof request
-}
-
-/** Only a client that needs TLS loads it. Jest refuses `import()`, and Node.js 21 lacks `getBuiltinModule`. */
-async function loadHttps(): Promise<Transport> {
-  return process.getBuiltinModule?.('node:https') ?? (await import('node:https'))
 }
 
 function sendWith({ Agent, request }: Transport, target: RequestOptions, closing: AbortSignal): Send {

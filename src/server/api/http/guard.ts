@@ -2,9 +2,9 @@
 // answer lasts. A node without tokens accepts every request.
 
 import assert from 'node:assert/strict'
+import { hash } from 'node:crypto'
 import type { ServerResponse } from 'node:http'
 import type { FastifyRequest, onRequestHookHandler } from 'fastify'
-import { sha256 } from '../../../common/checksums.ts'
 import {
   anonymousCaller,
   apiTokenCaller,
@@ -78,7 +78,7 @@ export class TokenGuard implements RoleGuard {
   renew(tokens: readonly Token[]): void {
     // A line of the file wins, so that it can give API_TOKEN a name and a lower role.
     const all = [...this.#apiToken, ...tokens]
-    this.#callers = new Map(all.map(({ name, role, token }) => [sha256(token), { name, role }]))
+    this.#callers = new Map(all.map(({ name, role, token }) => [hash('sha256', token), { name, role }]))
     for (const [response, { digest, needed }] of this.#open) {
       const caller = this.#callers.get(digest)
       if (caller !== undefined && includesRole(caller.role, needed)) continue
@@ -97,7 +97,7 @@ export class TokenGuard implements RoleGuard {
         return next(
           refuse('unauthorized', 'has no header `Authorization: Bearer TOKEN` (in a client, the option `token`)'),
         )
-      const digest = sha256(token)
+      const digest = hash('sha256', token)
       const caller = this.#callers.get(digest)
       if (caller === undefined) return next(refuse('unauthorized', 'this node does not know the token that it has'))
       if (!includesRole(caller.role, needed))

@@ -2,7 +2,7 @@
 // digest that fails is reported, and delivery continues. A replay is also asked at the entry of its last digest.
 // A `defineMachine` computes its digest in the background, and gets further commands meanwhile.
 
-import { crc32 } from '../../../common/checksums.ts'
+import { crc32 } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
 import type { InstanceRules, TakenDigest } from '../../node/ports.ts'
 import type { Capabilities, InstanceDigest } from '../../node/shared/application-views.ts'

@@ -1,7 +1,7 @@
 // Hashes the results of this node's application, and compares a replay with its past: the results that it gave before,
 // and that a majority shared. result-comparer.ts finds out which results a majority shares.
 
-import { crc32 } from '../../../common/checksums.ts'
+import { crc32 } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
 import type { Entry } from '../../raft/entry.ts'
 import type { ComparisonState, PastDifference } from '../shared/application-views.ts'

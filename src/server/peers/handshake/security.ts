@@ -3,7 +3,7 @@
 
 import { constants, type X509Certificate } from 'node:crypto'
 import { connect as connectPlain, type Socket, type TcpNetConnectOpts } from 'node:net'
-import { Duplex } from 'node:stream'
+import { duplexPair } from 'node:stream'
 import {
   type ConnectionOptions,
   connect,
@@ -234,7 +234,7 @@ export function describeError(error: NodeJS.ErrnoException & { readonly reason?:
 export async function flawOf(credentials: Credentials): Promise<string | null> {
   if (credentials.kind === 'secret') return null
   const { server, clients } = tlsOptionsFor(credentials.kind === 'both' ? credentials.certificate : credentials, '')
-  const [near, far] = connectedStreams()
+  const [near, far] = duplexPair()
   try {
     return await new Promise((resolve) => {
       const refuse = (role: string, error: NodeJS.ErrnoException) => {
@@ -257,21 +257,6 @@ export async function flawOf(credentials: Credentials): Promise<string | null> {
     near.destroy()
     far.destroy()
   }
-}
-
-/** Each stream reads what the other one writes. Node's own `duplexPair` is missing from Node.js 21.0 to 22.5. */
-function connectedStreams(): readonly [Duplex, Duplex] {
-  const writingTo = (other: () => Duplex) =>
-    new Duplex({
-      read() {},
-      write(chunk, _encoding, done) {
-        other().push(chunk)
-        process.nextTick(done)
-      },
-    })
-  const near: Duplex = writingTo(() => far)
-  const far = writingTo(() => near)
-  return [near, far]
 }
 
 /** Returns null if the connecting peer has proved the shared secret or has a valid certificate, otherwise an error. */

@@ -13,7 +13,7 @@
 //
 // Little-endian throughout.
 
-import { crc32 } from '../../../common/checksums.ts'
+import { crc32 } from 'node:zlib'
 import { SteadyWriter } from '../../base/large-files.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { createDurably, type Disk, type ReadOnlyDisk, withFile } from '../../storage/disk/disk.ts'

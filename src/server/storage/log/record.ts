@@ -18,7 +18,7 @@
 //
 // Little-endian throughout. Records follow each other without padding.
 
-import { crc32 } from '../../../common/checksums.ts'
+import { crc32 } from 'node:zlib'
 import type { Entry, EntryFields, EntryKind, EntryTimes } from '../../raft/entry.ts'
 import { isU48, readU32, readU48, writeU32, writeU48 } from '../little-endian.ts'
 

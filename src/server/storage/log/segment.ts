@@ -39,7 +39,7 @@
 // of the previous entry (6 bytes) and 2 zeros. Segments that a snapshot replaces are removed in ascending order. Then
 // the log begins with the first entry that it still holds.
 
-import { crc32 } from '../../../common/checksums.ts'
+import { crc32 } from 'node:zlib'
 import type { EntryId } from '../../raft/entry.ts'
 import { readU32, readU48, writeU32, writeU48 } from '../little-endian.ts'
 

@@ -2,7 +2,7 @@
 //
 //   {"version":1,"incarnation":"…", further fields}<newline>   the body   CRC-32 of all preceding bytes
 
-import { crc32 } from '../../../common/checksums.ts'
+import { crc32 } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
 import { SteadyWriter } from '../../base/large-files.ts'
 import { fieldsOf, parseJson } from '../../json/json.ts'

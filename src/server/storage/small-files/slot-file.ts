@@ -12,7 +12,7 @@
 //      22      2  0
 //      24      …  the value
 
-import { crc32 } from '../../../common/checksums.ts'
+import { crc32 } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
 import { misplaced } from '../damage.ts'
 import type { Disk, DiskFile, ReadOnlyDisk, ReadOnlyFile } from '../disk/disk.ts'

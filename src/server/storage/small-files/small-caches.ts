@@ -4,7 +4,7 @@
 //   {"version":1, the fields of the object}<newline>   CRC-32 of the first line, in decimal digits
 
 import assert from 'node:assert/strict'
-import { crc32 } from '../../../common/checksums.ts'
+import { crc32 } from 'node:zlib'
 import type { Caches } from '../../node/ports.ts'
 import { type Disk, readWhole, temporaryEnding, withFile } from '../disk/disk.ts'
 

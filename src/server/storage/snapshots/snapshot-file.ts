@@ -34,7 +34,7 @@
 //               15     4  crc32 over all bytes before it: the last bytes of the file
 
 import assert from 'node:assert/strict'
-import { crc32 } from '../../../common/checksums.ts'
+import { crc32 } from 'node:zlib'
 import { fieldsOf, parseJson } from '../../json/json.ts'
 import type { SnapshotFile } from '../../node/ports.ts'
 import { decodeConfiguration, type IndexedConfiguration } from '../../raft/configuration.ts'

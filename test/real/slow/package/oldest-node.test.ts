@@ -52,7 +52,6 @@ const files = {
   'a.crt': certificateOfA.certificate,
   'a.key': certificateOfA.key,
   'a.ca': certificateOfA.authority,
-  'as-21.cjs': "Object.defineProperty(process.versions, 'node', { value: '21.0.0' })",
 }
 
 describe('old releases of Node.js', {
@@ -60,15 +59,18 @@ describe('old releases of Node.js', {
   skip: releases.length === 0 && 'needs the releases from ".ci/run conda"',
 }, () => {
   for (const release of releases) {
-    // conda-forge has no Node.js 21. A release of Node.js 20 from before it lacks all that 21.0 lacks.
-    const isStandIn = isOlder(release, neededNode)
-    const name = isStandIn ? `${release}, in place of 21.0,` : release
-    it(`Node.js ${name} serves writes, and this Node.js reads what it has stored`, (t) =>
-      check(t, [join(folder, release, 'bin/node'), ...(isStandIn ? ['--require', './as-21.cjs'] : [])]))
+    const runtime = join(folder, release, 'bin/node')
+    if (isOlder(release, neededNode(release)))
+      it(`Node.js ${release} says that it is too old, before it misses an export`, () =>
+        assert.rejects(promisify(execFile)(runtime, [sidecarProgram, 'run']), {
+          code: 78,
+          stderr: new RegExp(`or later is needed, and this is ${release}`),
+        }))
+    else it(`Node.js ${release} serves writes, and this Node.js reads what it has stored`, (t) => check(t, runtime))
   }
 })
 
-async function check(t: TestContext, old: readonly [string, ...string[]]): Promise<void> {
+async function check(t: TestContext, old: string): Promise<void> {
   const cluster = await ClusterProcesses.prepare({ size: 1 })
   const node = new Subprocess('the node')
   t.after(async () => {
@@ -85,9 +87,9 @@ async function check(t: TestContext, old: readonly [string, ...string[]]): Promi
   const tls = { NODE_ID: 'a', MEMBERS: `a=${peerAddress}`, TLS_CERT: 'a.crt', TLS_KEY: 'a.key', TLS_CA: 'a.ca' }
 
   /** Starts the node, and returns a function that runs programs on the same Node.js. */
-  async function startOn([runtime, ...flags]: typeof old) {
+  async function startOn(runtime: string) {
     const env = { ...settings, ...tls, APP_URL: appUrl, API_TOKEN: token }
-    node.run([runtime, ...flags, sidecarProgram, 'run'], { cwd, env })
+    node.run([runtime, sidecarProgram, 'run'], { cwd, env })
     await until('the node to lead', async () => {
       const asked = fetch(`${apiUrl}/v1/status`, { headers: { authorization: `Bearer ${token}` } })
       const status = await asked.then((answer) => answer.json()).catch(() => null)
@@ -102,7 +104,7 @@ async function check(t: TestContext, old: readonly [string, ...string[]]): Promi
         APP_SECRET: appSecret,
         API_TOKEN: token,
       }
-      return (await promisify(execFile)(runtime, [...flags, ...args], { cwd, env, timeout: 120_000 })).stdout
+      return (await promisify(execFile)(runtime, args, { cwd, env, timeout: 120_000 })).stdout
     }
   }
 
@@ -111,7 +113,7 @@ async function check(t: TestContext, old: readonly [string, ...string[]]): Promi
   assert.equal(await runOld('application.mjs'), '42\n')
   await node.stop()
 
-  const runNew = await startOn([process.execPath])
+  const runNew = await startOn(process.execPath)
   assert.equal(await runNew(sidecarProgram, 'get', 'greeting'), '"héllo"\n')
   assert.equal(await runNew('application.mjs'), '84\n')
 }

@@ -42,6 +42,7 @@ describe('the files of a release', { skip: missing !== undefined && `needs ${mis
     await refuses(join(directory, 'nothing'), /there is no such file/)
     await refuses('/bin/true', /it is not Node.js/)
     await refuses(await fakeNode('old', '20.18.0'), /is Node.js 20.18.0, and raft-sidecar needs 20.18.1/)
+    await refuses(await fakeNode('between', '22.5.1'), /is Node.js 22.5.1, and raft-sidecar needs 22.6/)
     await sh(`printf '\\317\\372\\355\\376 node.js/v24.0.0 for macOS' >mac; head -c 2000 old/bin/node >cut; : >empty`)
     for (const name of ['mac', 'cut', 'empty']) await refuses(join(directory, name), /it is not a program for Linux/)
     await refuses(await fakeNode('static', '24.0.0', '-static'), /it does not use glibc/)

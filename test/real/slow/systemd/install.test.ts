@@ -167,6 +167,19 @@ function withFunctions(names: readonly string[], commands: string, variables: Re
   return spawnSync('sh', ['-euc', `${functions}\n${commands}`, script], { encoding: 'utf8', env })
 }
 
+it('the installer takes only a Node.js that `engines` accepts', onLinux, () => {
+  const variables = { package: join(script, '../..'), program: 'main.js' }
+  const find = (printed: string) =>
+    withFunctions(['fail', 'find_node'], 'as_service() { echo "$printed"; }; find_node', { ...variables, printed })
+  for (const release of ['20.18.1', '20.20.2', '22.6.0', '22.10.0', '24.3.0'])
+    assert.equal(find(`v${release}`).status, 0, release)
+  for (const release of ['18.20.4', '20.18.0', '21.7.3', '22.5.1'])
+    assert.match(
+      find(`v${release}`).stderr,
+      new RegExp(`22.6 or later, or 20 from 20.18.1 on, is needed; \\S+ is ${release}`),
+    )
+})
+
 it('an installation and an upgrade stop before their first change when systemd is older than 247', onLinux, () => {
   const real = ['fail', 'use_name', 'check_systemd', 'check_settings', 'install_units', 'install_instance', 'upgrade']
   const faked =
