@@ -83,7 +83,6 @@ const folders: Readonly<Record<string, Folder>> = {
       'raft',
       'status/leader-priority.ts',
       'status/member-state.ts',
-      'status/name-lists.ts',
       'status/open-failures.ts',
       'status/outage.ts',
       'status/wait-reasons.ts',

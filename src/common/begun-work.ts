@@ -3,6 +3,7 @@
 // workflow without a `version` looks like any other running job.
 
 import { cancelUndoesNothing, finishedStepsOf, namedSteps, retryRiskOf } from './job-words.ts'
+import { plural } from './words.ts'
 import { prefixes } from './workflow.ts'
 
 type Job = Parameters<typeof retryRiskOf>[0] & {
@@ -62,7 +63,7 @@ interface Removal {
 export function removalRiskOfMany({ change, seen, isPartial, withFinishedSteps }: Removal): string | null {
   const count = Math.max(seen.filter(hasBegunWork).length, withFinishedSteps)
   if (count === 0) return null
-  const jobs = `${isPartial ? 'At least ' : ''}${count} ${count === 1 ? 'job has' : 'jobs have'}`
+  const jobs = `${isPartial ? 'At least ' : ''}${plural(count, 'job has', 'jobs have')}`
   return `${jobs} begun work that may have taken effect. ${endings[change]}`
 }
 

@@ -1,5 +1,6 @@
 // What the command line and the dashboard both say about a job.
 
+import { some } from './words.ts'
 import { prefixes } from './workflow.ts'
 
 interface Failure {
@@ -53,8 +54,7 @@ export function stepsStayText(steps: readonly string[]): string {
 }
 
 export function namedSteps(steps: readonly string[]): string {
-  const more = steps.length > 20 ? `, and ${steps.length - 20} more` : ''
-  return steps.slice(0, 20).join(', ') + more
+  return some(steps, 20)
 }
 
 interface Runs {

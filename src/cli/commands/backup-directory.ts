@@ -8,13 +8,13 @@ import type { Stats } from 'node:fs'
 import { lstat, readdir } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { roundedSize } from '../../common/size.ts'
 import type { Backup, BackupReport, Client } from '../../js/client/client.ts'
 import { exitCodes, FatalError, hasCode } from '../../server/base/errors.ts'
 import { timeOfBeginning } from '../../server/raft/beginning.ts'
 import type { Listing } from '../../server/recovery/backups/listing.ts'
 import { deleteBackupFile } from './backup-disk.ts'
 import type { BackupTarget } from './backup-file.ts'
-import { size } from './status-screen.ts'
 
 /**
  * Matches the names of backup files, which sort by time. `.part` marks a download that is in progress, or was killed.
@@ -318,7 +318,7 @@ export class BackupDirectory {
   /** Builds the error for a disk that lacks `lackingBytes` for the backup. */
   #noRoom(lackingBytes: number): FatalError {
     const problem = "the node's data is on the same disk, and a tenth of it must stay free"
-    const advice = `Free at least ${size(lackingBytes)}, or use another disk`
+    const advice = `Free at least ${roundedSize(lackingBytes)}, or use another disk`
     return new FatalError(exitCodes.ioError, `Cannot save a backup in ${this.path}: ${problem}. ${advice}`)
   }
 }

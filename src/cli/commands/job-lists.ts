@@ -10,6 +10,7 @@ import {
   startedWorkText,
   stepsStayText,
 } from '../../common/job-words.ts'
+import { inflect, plural } from '../../common/words.ts'
 import {
   type Client,
   type JobCount,
@@ -28,7 +29,7 @@ import { oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
 import { givenFilter } from './job-filters.ts'
 import { agreeTo, notConfirmed, type RiskOptions, surveyRemoval } from './job-risks.ts'
-import { counted, emptyHint, isEmpty, noJob } from './queues.ts'
+import { emptyHint, isEmpty, noJob } from './queues.ts'
 import { table } from './table.ts'
 import { endText, jobErrorText, nextWait, waitsText, waitText } from './workflow-words.ts'
 
@@ -95,7 +96,7 @@ export async function retry(client: Client, name: string, id: string | undefined
       ? `\`raft-sidecar jobs ${name} --${options.retryRisk === false ? 'retry-risk' : 'has-failure-job'}\` lists the failed jobs that were left out`
       : '`raft-sidecar queues` shows which queues have failed or delayed jobs'
   const hint = answer.count === 0 ? `. ${advice}` : ''
-  const text = `${counted(answer.count, 'job')} of ${name} will be tried again${note}`
+  const text = `${plural(answer.count, 'job')} of ${name} will be tried again${note}`
   return {
     json: answer,
     text:
@@ -153,7 +154,7 @@ async function agreedRetries(
     const { settings } = await queue.info({ timeoutMs: filter.timeoutMs })
     return settings.onFailure ? { ...filter, retryRisk: false } : filter
   }
-  const warning = count === 0 ? null : retryRiskOfMany(`${counted(count, 'job')} of ${queue.name}`)
+  const warning = count === 0 ? null : retryRiskOfMany(`${plural(count, 'job')} of ${queue.name}`)
   await agreeTo(warning, asking, 'To leave out such jobs, add --no-retry-risk')
   return filter
 }
@@ -169,7 +170,7 @@ export async function runNow(
   const queue = client.queue(name)
   const call = { timeoutMs: options.timeout }
   const textOf = (answer: JobCount) =>
-    `Made ${counted(answer.count, 'job')} of ${name} due now${skippedJobsText(answer)}`
+    `Made ${plural(answer.count, 'job')} of ${name} due now${skippedJobsText(answer)}`
   if (id === undefined) {
     const filter = { ...givenFilter(options), state: 'delayed', ...call } as const
     const answer = await queue.runAllNow(await agreedFilter(queue, filter, options.confirm))
@@ -193,7 +194,7 @@ async function agreedFilter(queue: Queue, filter: JobFilter, confirm: CliEnviron
   const count = await queue.count({ ...filter, waitsForMessage: true })
   // A job may begin to wait for a message after the count, so leave such jobs out.
   if (count === 0) return { ...filter, waitsForMessage: false }
-  const jobs = counted(count, 'job')
+  const jobs = plural(count, 'job')
   if (await confirm(`This can time out the wait for a message in ${jobs} of ${queue.name}. Continue?`)) return filter
   const message = 'Nothing was changed. To leave out the jobs that wait for a message, add --no-waits-for-message'
   throw notConfirmed(message)
@@ -234,19 +235,19 @@ export async function cancel(
   const filter = { ...givenFilter(options), ...call }
   const { risk, withFinishedSteps } = await surveyRemoval(queue, state === 'failed' ? 'delete' : 'cancel', filter)
   await agreeTo(risk, options)
-  const stay = `${counted(withFinishedSteps, 'job')} had finished steps, which stay done. ${cancelUndoesNothing}`
+  const stay = `${plural(withFinishedSteps, 'job')} had finished steps, which stay done. ${cancelUndoesNothing}`
   const printed = (json: JobCount, text: string) =>
     withFinishedSteps === 0 ? { json, text } : { json: { ...json, withFinishedSteps }, text: `${text}\n${stay}` }
   if (state === undefined) {
     const answer = await queue.cancelAll(filter)
-    return printed(answer, `Cancelled ${counted(answer.count, 'job')} of ${name}${skippedJobsText(answer)}`)
+    return printed(answer, `Cancelled ${plural(answer.count, 'job')} of ${name}${skippedJobsText(answer)}`)
   }
   const keptIds = state === 'done' && !hasFilterBesidesState(options) ? ((await queue.info(call)).keptIds ?? 0) : 0
   const answer = await queue.removeAll(filter)
   const left = skippedJobsText(answer, state === 'cancelled' ? keptForRetry : undefined)
-  const jobs = counted(answer.count, `${state} job`)
+  const jobs = plural(answer.count, `${state} job`)
   // The count includes kept ids: ids that the queue still remembers after it has dropped their jobs.
-  const what = keptIds > 0 ? `${jobs} or kept id${answer.count === 1 ? '' : 's'}` : jobs
+  const what = keptIds > 0 ? `${jobs} or ${inflect(answer.count, 'kept id')}` : jobs
   const reuse = keptIds > 0 ? '. Jobs with these ids can be added again' : ''
   return printed(answer, `${verbFor(state)} ${what} of ${name}${reuse}${left}`)
 }
@@ -294,7 +295,7 @@ function hasFilterBesidesState(filter: JobFilter): boolean {
 const keptForRetry = 'changed meanwhile, or a child that the retry of its failed parent would continue'
 
 function skippedJobsText({ skipped }: JobCount, cause = 'changed meanwhile'): string {
-  return skipped === undefined ? '' : `. Left alone: ${counted(skipped, 'job')} (${cause})`
+  return skipped === undefined ? '' : `. Left alone: ${plural(skipped, 'job')} (${cause})`
 }
 
 /** Yields the first `count` items. */

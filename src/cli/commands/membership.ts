@@ -1,6 +1,7 @@
 // The commands that change the members of the cluster.
 
 import { setTimeout as delay } from 'node:timers/promises'
+import { plural } from '../../common/words.ts'
 import type { Client, Member, MembershipOptions, MembershipResponse } from '../../js/client/client.ts'
 import { isLost } from '../../server/status/member-state.ts'
 import { cliExitCodes } from '../exit-codes.ts'
@@ -110,9 +111,7 @@ export async function voterLimit(client: Client, limit: number | undefined, opti
     `Voters: ${voting.length} of ${members.length} members. ${rule}.`,
     '',
     ...columns([['VOTER', 'ZONE', 'STATE'], ...rows]),
-    ...(spare.length === 0
-      ? []
-      : ['', `${spare.length} ${spare.length === 1 ? 'stands' : 'stand'} by${byZone(spare)}`]),
+    ...(spare.length === 0 ? [] : ['', `${plural(spare.length, 'stands', 'stand')} by${byZone(spare)}`]),
   ]
   return { json: { maxVoters, voters: voting }, text: lines.join('\n') }
 }

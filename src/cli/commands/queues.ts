@@ -1,5 +1,8 @@
 // The commands that show, change and delete queues.
 
+import { shortDuration } from '../../common/duration.ts'
+import { roundedSize } from '../../common/size.ts'
+import { plural } from '../../common/words.ts'
 import type { Client } from '../../js/client/client.ts'
 import type { JobResponse } from '../../server/api/jobs/job-response.ts'
 import type { QueueResponse } from '../../server/api/jobs/queues.ts'
@@ -10,7 +13,6 @@ import type { Printed } from '../sidecar-call.ts'
 import type { TimeoutOption } from './commands.ts'
 import { agreeTo, type RiskOptions, surveyRemoval } from './job-risks.ts'
 import { givenSettings, settingLines } from './queue-settings.ts'
-import { size } from './status-screen.ts'
 import { fieldLines, table } from './table.ts'
 
 type JobState = JobResponse['state']
@@ -63,7 +65,7 @@ export async function showQueue(client: Client, name: string, options: QueueOpti
     Memory: memoryOf(info),
     Oldest: oldestOf(info),
     Workers: workersOf(info),
-    'Next start': info.limitedForMs ? `in ${spanOf(info.limitedForMs + 999)} at the earliest` : null,
+    'Next start': info.limitedForMs ? `in ${shortDuration(info.limitedForMs + 999)} at the earliest` : null,
     Note: isEmpty(info) ? emptyHint : null,
   })
   return { json: info, text: [...summary, '', ...settingLines(info.settings)].join('\n') }
@@ -90,10 +92,6 @@ export async function deleteQueue(
   throw new CliFailure(cliExitCodes.notFound, 'queue-not-found', `The queue ${name} does not exist`)
 }
 
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
-}
-
 export function noJob(queue: string, id: string): CliFailure {
   const message = `The queue ${queue} has no job ${JSON.stringify(id)}. Ended jobs are kept only for a while`
   return new CliFailure(cliExitCodes.notFound, 'job-not-found', message)
@@ -110,11 +108,14 @@ function jobCounts(queue: QueueResponse): string {
 
 function memoryOf({ bytes }: QueueResponse): string | null {
   const parts = Object.entries(bytes ?? {}).filter(([, taken]) => taken > 0)
-  return parts.map(([kind, taken]) => `${size(taken)} ${kind.replace(/[A-Z]/, ' $&').toLowerCase()}`).join(', ') || null
+  return (
+    parts.map(([kind, taken]) => `${roundedSize(taken)} ${kind.replace(/[A-Z]/, ' $&').toLowerCase()}`).join(', ') ||
+    null
+  )
 }
 
 function workersOf({ workers, slots, takers }: QueueResponse): string {
-  const withSlots = `${workers}, with ${counted(slots, 'slot')}`
+  const withSlots = `${workers}, with ${plural(slots, 'slot')}`
   return takers ? `${slots === 0 ? workers : withSlots}; ${takers} asking for each job` : withSlots
 }
 
@@ -126,11 +127,5 @@ function stateOf({ settings, slots, takers = 0, isBeingDeleted }: QueueResponse)
 
 /** Age of the oldest waiting job. */
 function oldestOf({ oldestWaitingMs }: QueueResponse): string | null {
-  return oldestWaitingMs === null ? null : spanOf(oldestWaitingMs)
-}
-
-function spanOf(ms: number): string {
-  const seconds = Math.floor(ms / 1000)
-  if (seconds < 120) return `${seconds}s`
-  return seconds < 7200 ? `${Math.floor(seconds / 60)}m` : `${Math.floor(seconds / 3600)}h`
+  return oldestWaitingMs === null ? null : shortDuration(oldestWaitingMs)
 }

@@ -1,9 +1,12 @@
 // The answer of `status` and `why` as text: whether writes succeed, what is wrong, the queues, the members, and this
 // node.
 
+import { shortDuration } from '../../common/duration.ts'
 import { pushAll } from '../../common/lists.ts'
 import { packageDirectory } from '../../common/package.ts'
 import { manualEntry } from '../../common/problem-names.ts'
+import { roundedSize } from '../../common/size.ts'
+import { plural, some } from '../../common/words.ts'
 import type { Member, Status } from '../../js/client/client.ts'
 import { joinEqualProblems } from '../../server/status/equal-problems.ts'
 import {
@@ -105,7 +108,7 @@ export function whyScreen(status: Status, nowMs: number, evidence: readonly stri
     ...roomFacts(status),
     ['Durable', `through entry ${status.durableIndex} of ${status.lastIndex}`],
     ['Store', `has applied ${status.storeIndex} of ${status.commitIndex} committed entries`],
-    ['Waiting', counted(status.pendingProposals, 'proposal')],
+    ['Waiting', plural(status.pendingProposals, 'proposal')],
   ]
   const found = problems.length > 0 ? problems : ['', status.diagnosis]
   const table = queueLines(status.store?.queues ?? [], maxQueues.why)
@@ -176,7 +179,7 @@ function queueLines(queues: readonly Queue[], maxRows: number): readonly string[
   const ifBlocked = <Cell>(cell: Cell) => (queues.some(({ blocked }) => blocked) ? [cell] : [])
   const rows = queues.slice(0, maxRows).map((queue) => {
     const { name, waiting, oldestWaitingMs, delayed, running, blocked = 0, failed, workers } = queue
-    const oldest = oldestWaitingMs === null ? '-' : duration(Math.floor(oldestWaitingMs / 1000))
+    const oldest = oldestWaitingMs === null ? '-' : shortDuration(oldestWaitingMs)
     return [name, queueState(queue), waiting, oldest, delayed, running, ...ifBlocked(blocked), failed, workers].map(
       String,
     )
@@ -194,7 +197,7 @@ function queueLines(queues: readonly Queue[], maxRows: number): readonly string[
   ]
   const table = rows.length === 0 ? [] : ['', ...columns([heading, ...rows])]
   if (rows.length === queues.length) return table
-  return [...table, `${counted(queues.length - rows.length, 'queue')} not shown: run \`raft-sidecar queues\``]
+  return [...table, `${plural(queues.length - rows.length, 'queue')} not shown: run \`raft-sidecar queues\``]
 }
 
 function queueState(queue: Queue): string {
@@ -254,14 +257,14 @@ function reportOf(member: Member, status: Status, nowMs: number): readonly strin
     return [isLost(member) ? 'LOST' : 'UNREACHABLE', since === null ? '-' : durationSince(since, nowMs), ...unknown]
   const name = report?.isLeaving ? 'leaving' : leader ? 'leader' : role === 'voter' ? 'follower' : role
   if (report === null) return [name, '-', ...unknown]
-  const missing = lag === null ? '-' : isNoticeable(lagMs) ? `${lag} ${lag === 1 ? 'entry' : 'entries'}` : 'nothing'
+  const missing = lag === null ? '-' : isNoticeable(lagMs) ? plural(lag, 'entry', 'entries') : 'nothing'
   const state = report.listener
     ? listenerCell(listenerState(member.id, report.listener, status), report.listener.lagMs)
     : stateText(applicationState(member, status), report.application?.lagMs ?? null)
   const version = report.instance?.knownVersion ?? null
   return [
     name,
-    duration(Math.floor(report.roleMs / 1000)),
+    shortDuration(report.roleMs),
     snapshotPercent === null ? missing : `${100 - snapshotPercent} % of snapshot`,
     freeDisk(report.disk),
     version !== null && versionsDiffer(status) ? `${state}, v${version}` : state,
@@ -280,25 +283,14 @@ function freeDisk({ isFull, isStalled, room, lostFile }: Status['disk']): string
   if (lostFile) return 'FILE LOST'
   if (isFull) return 'FULL'
   if (isStalled) return 'NO ANSWER'
-  return room === null ? '-' : size(room.freeBytes)
+  return room === null ? '-' : roundedSize(room.freeBytes)
 }
 
 function stateText(state: ReturnType<typeof applicationState | typeof listenerState>, lagMs: number | null): string {
-  if (state === 'behind') return `${duration(Math.round((lagMs ?? 0) / 1000))} behind`
+  if (state === 'behind') return `${shortDuration(lagMs ?? 0)} behind`
   return state === 'ok' || state === 'none' || state === 'catches up' || state === 'not called yet'
     ? state
     : state.toUpperCase()
-}
-
-/** Formats a number of bytes, such as `1.5 MiB`. */
-export function size(bytes: number): string {
-  const units = ['KiB', 'MiB', 'GiB', 'TiB']
-  let left = bytes / 1024
-  while (left >= 1024 && units.length > 1) {
-    left /= 1024
-    units.shift()
-  }
-  return `${left < 10 ? left.toFixed(1) : Math.round(left)} ${units[0]}`
 }
 
 type Facts = readonly (readonly string[])[]
@@ -313,7 +305,7 @@ function nodeFacts(status: Status): Facts {
   const equal = equalIndex === null ? '' : `, stores last found equal at entry ${equalIndex}`
   return [
     ['Cluster', `${cluster}, version ${clusterVersion}${equal}`],
-    ['Node', `${id}, ${own ?? role}, up ${duration(Math.floor(uptimeMs / 1000))}, release ${version}`],
+    ['Node', `${id}, ${own ?? role}, up ${shortDuration(uptimeMs)}, release ${version}`],
     ['Leader', `${led} (term ${status.term})`],
   ]
 }
@@ -346,10 +338,10 @@ function instanceFacts(status: Status): Facts {
 function storeFacts({ store }: Status): Facts {
   if (store === undefined) return []
   const { keys, sizeBytes, maxBytes, schedules, sessions, locks } = store
-  const used = size(sizeBytes) + (maxBytes === null ? '' : ` of ${size(maxBytes)}`)
-  const data = ['Data', `${used}, ${counted(keys, 'key')}, ${counted(schedules.count, 'schedule')}`]
+  const used = roundedSize(sizeBytes) + (maxBytes === null ? '' : ` of ${roundedSize(maxBytes)}`)
+  const data = ['Data', `${used}, ${plural(keys, 'key')}, ${plural(schedules.count, 'schedule')}`]
   if (sessions === 0) return [data]
-  return [data, ['Sessions', `${sessions}, with ${counted(locks.held, 'lock')} held and ${locks.awaited} awaited`]]
+  return [data, ['Sessions', `${sessions}, with ${plural(locks.held, 'lock')} held and ${locks.awaited} awaited`]]
 }
 
 /**
@@ -359,8 +351,8 @@ function storeFacts({ store }: Status): Facts {
 function backupFacts({ store }: Status): Facts {
   const { newest = null, lastFailure = null, failing = [] } = store?.backups ?? {}
   const ago = ({ ageMs, member }: { readonly ageMs: number; readonly member: string }) =>
-    `${duration(Math.round(ageMs / 1000))} ago on ${member}`
-  const good = newest && `${ago(newest)}, ${size(newest.sizeBytes)}${newest.isComplete ? '' : ', incomplete'}`
+    `${shortDuration(ageMs)} ago on ${member}`
+  const good = newest && `${ago(newest)}, ${roundedSize(newest.sizeBytes)}${newest.isComplete ? '' : ', incomplete'}`
   // A later success ends a failure, unless the regular backups or the copies of a machine still fail.
   const isOver = newest !== null && lastFailure !== null && newest.ageMs <= lastFailure.ageMs
   const failure = (isOver ? null : lastFailure) ?? failing[0]
@@ -396,8 +388,7 @@ function copyFacts({ store, members }: Status): Facts {
   if (failed !== undefined) return [['Copies', `the last copy of ${failed.member} has failed`]]
   if (lacking.length === 0) return [['Copies', 'every machine copies its backups elsewhere']]
   if (lacking.length === members.length) return [['Copies', 'no machine reports that it copies its backups elsewhere']]
-  const more = lacking.length > 3 ? ` and ${lacking.length - 3} more` : ''
-  return [['Copies', `no copy of the backups is reported by ${lacking.slice(0, 3).join(', ')}${more}`]]
+  return [['Copies', `no copy of the backups is reported by ${some(lacking, 3)}`]]
 }
 
 /** The largest parts of the store. */
@@ -405,7 +396,7 @@ function roomFacts({ store }: Status): Facts {
   const ofQueues = (store?.queues ?? []).flatMap(({ name, keptIds, bytes }) =>
     Object.entries(bytes ?? {}).map(([kind, taken]) => {
       const kept = {
-        keptIds: counted(keptIds ?? 0, 'kept id'),
+        keptIds: plural(keptIds ?? 0, 'kept id'),
         keptData: 'kept data',
         groupStarts: 'starts of groups',
       }[kind]
@@ -416,12 +407,7 @@ function roomFacts({ store }: Status): Facts {
     .filter(([, taken]) => taken > 0)
     .sort(([, a], [, b]) => b - a)
     .slice(0, maxParts)
-    .map(([what, taken], at) => [at === 0 ? 'Room' : '', `${size(taken)} for ${what}`])
-}
-
-/** Formats a count with its noun, such as `1 key` or `2 keys`. */
-function counted(count: number, thing: string): string {
-  return `${count} ${thing}${count === 1 ? '' : 's'}`
+    .map(([what, taken], at) => [at === 0 ? 'Room' : '', `${roundedSize(taken)} for ${what}`])
 }
 
 /** Describes how far this node's application or listener has applied the log. */
@@ -443,15 +429,5 @@ function snapshotOf({ snapshot }: Status): string {
 }
 
 function durationSince(time: string, nowMs: number): string {
-  return duration(Math.max(0, Math.round((nowMs - Date.parse(time)) / 1000)))
-}
-
-/** Formats seconds in at most two units, such as `2h 5m`. */
-function duration(seconds: number): string {
-  const days = Math.floor(seconds / 86_400)
-  const hours = Math.floor(seconds / 3600) % 24
-  const minutes = Math.floor(seconds / 60) % 60
-  if (days > 0) return `${days}d ${hours}h`
-  if (hours > 0) return `${hours}h ${minutes}m`
-  return minutes > 0 ? `${minutes}m ${seconds % 60}s` : `${seconds}s`
+  return shortDuration(nowMs - Date.parse(time))
 }

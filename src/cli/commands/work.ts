@@ -1,6 +1,7 @@
 // `work`: takes the jobs of a queue until a signal stops it, and prints one line for each attempt.
 
 import { once } from 'node:events'
+import { plural } from '../../common/words.ts'
 import { type Client, type Job, type JobContext, SidecarError } from '../../js/client/client.ts'
 import { GiveBack } from '../../js/client/jobs/attempt.ts'
 import { copyDetector } from '../../js/client/jobs/exit-signals.ts'
@@ -14,7 +15,6 @@ import { Reports, Snooze } from '../programs/job-reports.ts'
 import { onSignals } from '../programs/signals.ts'
 import { type OutputOptions, type Printed, printFailure } from '../sidecar-call.ts'
 import { oneLine, printable, printableJson } from '../terminal.ts'
-import { counted } from './queues.ts'
 
 export interface WorkFlags extends OutputOptions {
   readonly slots: number
@@ -102,7 +102,7 @@ async function takeJobs(
   const stopListening = onSignals(['SIGHUP', 'SIGINT', 'SIGTERM'], () => {
     if (isCopy()) return
     if (graceTimer !== undefined) return givingUp.abort()
-    if (running.size > 0) tell(`Waiting for ${counted(running.size, 'running job')}. Repeat the signal to stop now`)
+    if (running.size > 0) tell(`Waiting for ${plural(running.size, 'running job')}. Repeat the signal to stop now`)
     stop()
   })
   worker.ready.then(

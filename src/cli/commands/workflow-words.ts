@@ -1,6 +1,6 @@
 // The steps, waits and messages of a job in words.
 
-import { timeLeftText, unitsMs } from '../../common/duration.ts'
+import { durationInWords, measuredDuration } from '../../common/duration.ts'
 import { prefixes } from '../../common/workflow.ts'
 import type { JobResponse } from '../../server/api/jobs/job-response.ts'
 import { toJson } from '../number-text.ts'
@@ -30,7 +30,7 @@ export function waitText({ kind, name, until, messages = [name] }: Wait, nowMs: 
 }
 
 function timeLeft(ms: number): string {
-  return ms <= 0 ? 'due now' : `${timeLeftText(ms)} left`
+  return ms <= 0 ? 'due now' : `${durationInWords(ms)} left`
 }
 
 /**
@@ -71,7 +71,14 @@ export function timelineRows(job: JobResponse): readonly (readonly string[])[] {
   const items = (job.timeline ?? []).map((item) => {
     const { kind, name, state, startedAt, endedAt } = item
     const tookMs = Date.parse(endedAt ?? '') - Date.parse(startedAt ?? '')
-    return [headings[kind], name, state, startedAt ?? '-', durationText(tookMs), outcomeText(job, item)]
+    return [
+      headings[kind],
+      name,
+      state,
+      startedAt ?? '-',
+      tookMs >= 0 ? measuredDuration(tookMs) : '-',
+      outcomeText(job, item),
+    ]
   })
   const messages = (job.messages ?? []).map(({ name, sentAt, unread }) => {
     const { value = null, movedToOnUnread } = Object(job.meta?.[prefixes.message + name])
@@ -108,10 +115,4 @@ function outcomeText(job: JobResponse, item: TimelineItem) {
     kind === 'step' && state === 'done' ? result !== undefined && toJson(result) : error,
   ]
   return parts.filter(Boolean).join(', ')
-}
-
-function durationText(ms: number): string {
-  if (!(ms >= 0)) return '-'
-  const unit = (['d', 'h', 'm', 's'] as const).find((name) => ms >= unitsMs[name])
-  return unit === undefined ? `${ms}ms` : `${Number((ms / unitsMs[unit]).toFixed(1))}${unit}`
 }

@@ -1,6 +1,7 @@
 // The plan of a restore in words for a tired person: what is kept, what is lost, and what to do with the listeners.
 
 import { dirname } from 'node:path'
+import { plural } from '../../common/words.ts'
 import { otherDatabases, whichDumpsFit } from '../../server/base/dump-advice.ts'
 import { describeHistory } from '../../server/recovery/backups/histories.ts'
 import type { RestoreChoice } from '../../server/recovery/choice.ts'
@@ -44,7 +45,7 @@ function extentOfLoss({ kind, last, end, losesCurrent, unusedFiles }: RestoreCho
   const current = losesCurrent ? ", also those in this node's current files" : ''
   if (end !== null && end.index > last.index) {
     const count = end.index - last.index
-    return `${current}: at least ${count} log ${count === 1 ? 'entry' : 'entries'}, through ${new Date(end.timestampMs).toISOString()}`
+    return `${current}: at least ${plural(count, 'log entry', 'log entries')}, through ${new Date(end.timestampMs).toISOString()}`
   }
   const isUnknown = kind === 'saved-log' && unusedFiles.length === 0 && !losesCurrent
   return isUnknown ? '. These files do not show whether there were any' : current

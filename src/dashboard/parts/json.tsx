@@ -1,7 +1,7 @@
 // The JSON of users: on one line in a list, and in full with colours.
 
 import { useState } from 'preact/hooks'
-import { byteSize } from '../words.ts'
+import { roundedSize } from '../../common/size.ts'
 
 /** A megabyte of coloured text would freeze the page at each update. */
 const maxColoured = 20_000
@@ -57,7 +57,7 @@ export function JsonText({ value }: { readonly value: unknown }) {
       {isWhole && text.slice(maxColoured)}
       {!isWhole && text.length > maxColoured && (
         <button type="button" class="plain" onClick={() => setWhole(true)}>
-          … show all {byteSize(text.length)}
+          … show all {roundedSize(text.length)}
         </button>
       )}
     </pre>

@@ -1,6 +1,8 @@
 // The members of the cluster. Of many, the voters, this node and the first ones with a problem get a row, and all are
 // counted by zone.
 
+import { measuredDuration } from '../../common/duration.ts'
+import { roundedSize } from '../../common/size.ts'
 import {
   applicationState,
   isLost,
@@ -10,7 +12,7 @@ import {
 } from '../../server/status/member-state.ts'
 import { linkTo } from '../address.ts'
 import type { ShownMember, ShownStatus } from '../node/answers.ts'
-import { age, byteSize, count, duration, quantity } from '../words.ts'
+import { age, count, quantity } from '../words.ts'
 import { Badge, Card } from './card.tsx'
 import { type Column, Count, Table } from './table.tsx'
 
@@ -126,23 +128,23 @@ function roleOf(member: ShownMember) {
     )
   if (report?.isLeaving) return 'leaving'
   if (role !== 'voter') return report?.source ? `${role}, log from ${report.source}` : role
-  return `${member.leader ? 'leader' : 'follower'}${report ? ` for ${duration(report.roleMs)}` : ''}`
+  return `${member.leader ? 'leader' : 'follower'}${report ? ` for ${measuredDuration(report.roleMs)}` : ''}`
 }
 
 function logOf({ lag, lagMs, snapshotPercent }: ShownMember) {
   if (snapshotPercent !== null) return <Badge tone="warning">{snapshotPercent} % of a snapshot</Badge>
   if (lag === null) return 'unknown'
-  return isNoticeable(lagMs) ? `${count(lag)} entries, ${duration(lagMs)} behind` : 'up to date'
+  return isNoticeable(lagMs) ? `${count(lag)} entries, ${measuredDuration(lagMs)} behind` : 'up to date'
 }
 
 function diskOf({ disk: { isFull, isStalled, room, syncMs, lostFile } }: NonNullable<ShownMember['report']>) {
   if (lostFile) return <Badge tone="critical">file lost</Badge>
   if (isFull || isStalled) return <Badge tone="critical">{isFull ? 'full' : 'does not answer'}</Badge>
-  return `${room === null ? 'unknown' : `${byteSize(room.freeBytes)} free`}${syncMs === null ? '' : `, ${duration(syncMs)} per write`}`
+  return `${room === null ? 'unknown' : `${roundedSize(room.freeBytes)} free`}${syncMs === null ? '' : `, ${measuredDuration(syncMs)} per write`}`
 }
 
 function progressWords(lagMs: number | null) {
-  return { ok: 'up to date', 'catches up': 'catching up', behind: `${duration(lagMs ?? 0)} behind` }
+  return { ok: 'up to date', 'catches up': 'catching up', behind: `${measuredDuration(lagMs ?? 0)} behind` }
 }
 
 export function listenerOf({ id, report }: ShownMember, status: ShownStatus) {
@@ -166,7 +168,7 @@ export function applicationOf(member: ShownMember, status: ShownStatus) {
     outdated: <Badge tone="critical">outdated</Badge>,
     rejects: <Badge tone="critical">rejects command {rejected?.index}</Badge>,
     blocked: <Badge tone="critical">gets no commands</Badge>,
-    'no answer': <Badge tone="critical">no answer for {duration(unanswered?.forMs ?? 0)}</Badge>,
+    'no answer': <Badge tone="critical">no answer for {measuredDuration(unanswered?.forMs ?? 0)}</Badge>,
     'times out': <Badge tone="warning">proposals time out</Badge>,
     differs: <Badge tone={finding?.isDeterministic ? 'critical' : 'warning'}>differs</Badge>,
     ...progressWords(lagMs),

@@ -2,10 +2,11 @@
 
 import { maxJobsForWarning, owingStates, removalRiskOfMany, unknownRemovalRisk } from '../../common/begun-work.ts'
 import { type FailureTarget, targetOfText } from '../../common/failure-target.ts'
+import { some } from '../../common/words.ts'
 import { go, type Query } from '../address.ts'
 import type { JobPage, QueueResponse } from '../node/answers.ts'
 import { call, pathOf } from '../node/call.ts'
-import { isTarget, names, quantity, settingText, sum, unsetText } from '../words.ts'
+import { isTarget, quantity, settingText, sum, unsetText } from '../words.ts'
 import type { Question } from './action.tsx'
 
 interface SettingSchema {
@@ -34,7 +35,7 @@ export async function setPaused(queue: string, paused: boolean): Promise<string 
       <p>Jobs that ran after the backup was made will run again, unless you cancel them before you resume.</p>
       {count > 0 && (
         <p>
-          A message is still missing in {quantity(count, 'due job')}, such as {names(jobs.map(({ id }) => id))}. Overdue
+          A message is still missing in {quantity(count, 'due job')}, such as {some(jobs.map(({ id }) => id))}. Overdue
           waits time out when you resume, so first send the lost messages, and then cancel the jobs that have ended
           since the backup. <code>raft-sidecar resume</code> lists those waits.
         </p>

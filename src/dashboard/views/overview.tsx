@@ -1,5 +1,7 @@
 // The first view: what is wrong, the queues, and the members. Without jobs, the commands come before the queues.
 
+import { measuredDuration } from '../../common/duration.ts'
+import { roundedSize } from '../../common/size.ts'
 import { joinEqualProblems } from '../../server/status/equal-problems.ts'
 import { openFailuresOf } from '../../server/status/open-failures.ts'
 import { go, jobsLink, linkTo, type Query, queueLink } from '../address.ts'
@@ -15,7 +17,7 @@ import { outageWords, Problems } from '../parts/problems.tsx'
 import { QueueState } from '../parts/queue-state.tsx'
 import { SearchBox } from '../parts/search-box.tsx'
 import { type Column, Count, Table } from '../parts/table.tsx'
-import { byteSize, capital, clock, count, duration, quantity, sum } from '../words.ts'
+import { capital, clock, count, quantity, sum } from '../words.ts'
 import { hasDeliveries } from './application/application.tsx'
 import { RecentCommands } from './application/commands.tsx'
 
@@ -119,7 +121,7 @@ function Queues({ queues, total, search }: QueuesProps) {
             {
               name: 'Oldest',
               kind: 'number minor',
-              cell: ({ oldestWaitingMs: ms }) => (ms === null ? <span class="zero">–</span> : duration(ms)),
+              cell: ({ oldestWaitingMs: ms }) => (ms === null ? <span class="zero">–</span> : measuredDuration(ms)),
             },
             counted('delayed'),
             counted('running'),
@@ -130,7 +132,7 @@ function Queues({ queues, total, search }: QueuesProps) {
             !seesJobs && {
               name: 'Memory',
               kind: 'number minor',
-              cell: ({ bytes }) => byteSize(sum(Object.values(bytes ?? {}))),
+              cell: ({ bytes }) => roundedSize(sum(Object.values(bytes ?? {}))),
             },
           ]}
         />

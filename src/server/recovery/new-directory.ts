@@ -2,6 +2,7 @@
 // left. A marker file exists until the directory is complete, and no node starts while it exists. The directory must be
 // empty, or have the marker of an interrupted attempt. Memory use does not grow with the state.
 
+import { some } from '../../common/words.ts'
 import { exitCodes, FatalError, hasCode, InvalidSnapshotError, StorageFullError } from '../base/errors.ts'
 import type { SnapshotFile, StoredSnapshot } from '../node/ports.ts'
 import { type Configuration, memberId } from '../raft/configuration.ts'
@@ -63,10 +64,9 @@ export async function refuseUsed(disk: ReadOnlyDisk, directory: string): Promise
   const isInterrupted = names.includes(restoringName)
   const used = names.filter((name) => !isHarmless(name) && !(isInterrupted && isRemains(name)))
   if (used.length === 0) return
-  const some = used.length > 3 ? `${used.slice(0, 3).join(', ')} and ${used.length - 3} more` : used.join(', ')
   throw new FatalError(
     exitCodes.dataError,
-    `Cannot create a node in ${directory}: it holds ${some}. Nothing was changed; add --replace, which keeps the old files, or choose an empty directory.`,
+    `Cannot create a node in ${directory}: it holds ${some(used, 3)}. Nothing was changed; add --replace, which keeps the old files, or choose an empty directory.`,
   )
 }
 

@@ -2,7 +2,7 @@
 // readiness, alerts and programs need to know which member has each problem.
 
 import type { Static } from 'typebox'
-import { some } from './name-lists.ts'
+import { some } from '../../common/words.ts'
 import type { ShownProblem } from './problem.ts'
 
 type Problem = Static<typeof ShownProblem>

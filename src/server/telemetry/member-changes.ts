@@ -1,5 +1,6 @@
 // The members and their changes in words, for the log. The text stays short with 200 members.
 
+import { some } from '../../common/words.ts'
 import { type Configuration, type Member, nodeName } from '../raft/configuration.ts'
 
 const maxNames = 9
@@ -28,10 +29,7 @@ export function describeChanges(before: Configuration, after: Configuration): st
     note(after.departed?.some(({ id }) => id === member.id) ? 'left' : 'removed', member)
   for (const member of after.members)
     for (const change of changesOf(earlier.get(member.id), member)) note(change, member)
-  const changes = [...names].map(([change, all]) => {
-    const rest = all.length > maxNames ? ` and ${all.length - maxNames} more` : ''
-    return `${all.slice(0, maxNames).join(', ')}${rest} ${change}`
-  })
+  const changes = [...names].map(([change, all]) => `${some(all, maxNames)} ${change}`)
   if (after.maxVoters !== undefined && after.maxVoters !== before.maxVoters)
     changes.push(`at most ${after.maxVoters} vote`)
   return changes.join('; ')

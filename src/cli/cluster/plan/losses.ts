@@ -1,5 +1,6 @@
 // What the plan of a restore or a recovery says: what is kept, what is lost, and what to do with the listeners.
 
+import { plural } from '../../../common/words.ts'
 import type { CommandPlan, FoundData, PlannedLoss } from './plan.ts'
 import { type ChosenSource, isFromCluster } from './source.ts'
 import {
@@ -63,7 +64,7 @@ function lossOfRestore(kept: FoundData, present: readonly DataCopy[]): PlannedLo
       : `every write of the cluster ${best.cluster.slice(0, 8)}, which began at ${timeOfFounding(best)}, and earlier ones that the restored data lacks`,
   )
   const entries = present.reduce((sum, best) => sum + count(best), 0)
-  const note = `LOSES ${what.join(', and ')}: at least ${entries} log ${entries === 1 ? 'entry' : 'entries'} so far, with the nodes' own. Jobs that have finished since then run again, and a repeated request applies again. \`raft-sidecar cluster status\` will say how to undo this.`
+  const note = `LOSES ${what.join(', and ')}: at least ${plural(entries, 'log entry', 'log entries')} so far, with the nodes' own. Jobs that have finished since then run again, and a repeated request applies again. \`raft-sidecar cluster status\` will say how to undo this.`
   return { note, scope: `${index} ${what.toSorted().join()}`, entries }
 }
 

@@ -1,5 +1,6 @@
 // The application: its instances or listeners, what they reject or disagree on, the deliveries, and the commands.
 
+import { measuredDuration } from '../../../common/duration.ts'
 import { joinEqualProblems } from '../../../server/status/equal-problems.ts'
 import type { Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
@@ -8,7 +9,7 @@ import { Badge, Card, Facts, Title } from '../../parts/card.tsx'
 import { applicationOf } from '../../parts/members.tsx'
 import { isAboutApplication, Problems } from '../../parts/problems.tsx'
 import { Table } from '../../parts/table.tsx'
-import { capital, count, duration, shortCount } from '../../words.ts'
+import { capital, count, shortCount } from '../../words.ts'
 import { useCommandRate } from './command-rate.ts'
 import { RecentCommands, RejectedCommands } from './commands.tsx'
 import { DeliveryList } from './deliveries.tsx'
@@ -122,7 +123,7 @@ function lagOf({ report, reachable }: ShownMember, { commitIndex }: ShownStatus)
   const { appliedIndex = 0, lagMs = null } = report?.application ?? {}
   if (lagMs === null || !reachable) return null
   if (appliedIndex >= commitIndex) return 'none'
-  return lagMs < 1000 ? 'under 1 s' : `${duration(lagMs)}, ${count(commitIndex - appliedIndex)} entries`
+  return lagMs < 1000 ? 'under 1 s' : `${measuredDuration(lagMs)}, ${count(commitIndex - appliedIndex)} entries`
 }
 
 function comparisonOf({ id, report }: ShownMember, { machine }: ShownStatus): string | null {

@@ -2,6 +2,7 @@
 
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
+import { some } from '../../../common/words.ts'
 import { linkTo, type Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
 import type { CommandPage, CommandResults, ShownStatus, SkipResponse } from '../../node/answers.ts'
@@ -11,7 +12,6 @@ import { Button, type Question } from '../../parts/action.tsx'
 import { Badge, Card, Empty, Loaded, Timestamp } from '../../parts/card.tsx'
 import { Preview } from '../../parts/json.tsx'
 import { Table } from '../../parts/table.tsx'
-import { names } from '../../words.ts'
 
 /** The log can be read only forwards, and jobs and keys have entries in it, too. */
 const entriesPerPage = 100
@@ -134,7 +134,7 @@ export function RejectedCommands({ status: { members } }: { readonly status: Sho
   const ids = all.flatMap((each) => (each.index === index ? [each.id] : []))
   return (
     <Card
-      title={`Command ${index} is rejected by ${names(ids)}`}
+      title={`Command ${index} is rejected by ${some(ids)}`}
       aside={
         isOperator && (
           <Button kind="danger" act={() => skip(index)}>

@@ -1,6 +1,7 @@
 // What this node has sent to its listener or hooks, and what they have answered. Each row opens to show both.
 
 import { useState } from 'preact/hooks'
+import { measuredDuration } from '../../../common/duration.ts'
 import { linkTo, type Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
 import type { CommandPage, DeliveriesResponse, RedeliveryResponse, ShownStatus } from '../../node/answers.ts'
@@ -9,7 +10,7 @@ import { useLive } from '../../node/live.ts'
 import { Button, type Question } from '../../parts/action.tsx'
 import { Badge, Card, Empty, Loaded, Switch, Timestamp } from '../../parts/card.tsx'
 import { JsonText } from '../../parts/json.tsx'
-import { count, dateTime, duration, quantity } from '../../words.ts'
+import { count, dateTime, quantity } from '../../words.ts'
 
 type Delivery = DeliveriesResponse['deliveries'][number]
 
@@ -102,7 +103,7 @@ function Summary({ outcome, status, commands, firstIndex, lastIndex, attempts, d
         {commands === 1 ? `Command ${firstIndex}` : `${count(commands)} commands, ${firstIndex} to ${lastIndex}`}
       </strong>
       <span class="timing">
-        {attempts > 1 && `${count(attempts)} attempts · `}took {duration(durationMs)} · <Timestamp at={at} />
+        {attempts > 1 && `${count(attempts)} attempts · `}took {measuredDuration(durationMs)} · <Timestamp at={at} />
       </span>
     </summary>
   )

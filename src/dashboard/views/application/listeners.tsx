@@ -1,11 +1,11 @@
 // The listener of each member: how far it is, and what it has last answered.
 
+import { measuredDuration } from '../../../common/duration.ts'
 import { listenerPosition } from '../../../server/status/member-state.ts'
 import type { ShownMember, ShownStatus } from '../../node/answers.ts'
 import { Badge, Card } from '../../parts/card.tsx'
 import { listenerOf } from '../../parts/members.tsx'
 import { Table } from '../../parts/table.tsx'
-import { duration } from '../../words.ts'
 
 export function ListenerList({
   status,
@@ -59,5 +59,5 @@ export function ListenerList({
 function lastAnswerOf({ reachable, report }: ShownMember): string | null {
   const answer = report?.listener?.lastAnswer
   if (!answer || !reachable) return null
-  return `HTTP ${answer.status}, ${answer.agoMs < 1000 ? 'now' : `${duration(answer.agoMs)} ago`}`
+  return `HTTP ${answer.status}, ${answer.agoMs < 1000 ? 'now' : `${measuredDuration(answer.agoMs)} ago`}`
 }

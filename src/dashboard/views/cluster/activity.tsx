@@ -1,12 +1,13 @@
 // The last minutes of this node: charts and events.
 
+import { measuredDuration } from '../../../common/duration.ts'
 import type { ActivityResponse } from '../../node/answers.ts'
 import { pathOf } from '../../node/call.ts'
 import { useLive } from '../../node/live.ts'
 import { Card, Loaded, Timestamp } from '../../parts/card.tsx'
 import { Chart, type Line } from '../../parts/chart.tsx'
 import { Table } from '../../parts/table.tsx'
-import { duration, shortCount } from '../../words.ts'
+import { shortCount } from '../../words.ts'
 
 const maxEvents = 12
 
@@ -43,9 +44,9 @@ export function ActivityPage() {
                   'Commit latency',
                   'running',
                   samples.map(({ commitLatencyMs }) => commitLatencyMs),
-                  duration,
+                  measuredDuration,
                 )}
-                {lags.some((lag) => lag !== null) && chart('Application delay', 'delayed', lags, duration)}
+                {lags.some((lag) => lag !== null) && chart('Application delay', 'delayed', lags, measuredDuration)}
               </div>
             </Card>
             <Card title="Last events on this node">

@@ -1,5 +1,7 @@
 // The cluster: its members, this node, its store, and what has happened.
 
+import { measuredDuration } from '../../../common/duration.ts'
+import { roundedSize } from '../../../common/size.ts'
 import { joinEqualProblems } from '../../../server/status/equal-problems.ts'
 import type { Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
@@ -8,7 +10,7 @@ import { base } from '../../node/call.ts'
 import { Badge, Card, type Fact, Facts, Title } from '../../parts/card.tsx'
 import { Members } from '../../parts/members.tsx'
 import { outageWords, Problems } from '../../parts/problems.tsx'
-import { byteSize, count, dateTime, duration } from '../../words.ts'
+import { count, dateTime } from '../../words.ts'
 import { ActivityPage } from './activity.tsx'
 import { AuditPage } from './audit.tsx'
 
@@ -52,7 +54,7 @@ function nodeFacts(status: ShownStatus): readonly Fact[] {
     ['Role', status.role === 'learner' ? (status.members.find(({ self }) => self)?.role ?? status.role) : status.role],
     ['Leader', status.leader?.id ?? 'none'],
     ['Release', `${status.version}, cluster version ${status.clusterVersion}`],
-    ['Runs for', duration(status.uptimeMs)],
+    ['Runs for', measuredDuration(status.uptimeMs)],
     ['Proposals waiting', count(status.pendingProposals)],
     ['Term', index(status.term)],
     ['Committed index', index(status.commitIndex)],
@@ -82,8 +84,8 @@ function storeFacts(store: ShownStore): readonly Fact[] {
     .filter(([, taken]) => taken > 0)
     .sort(([, a], [, b]) => b - a)
   return [
-    ['Size', byteSize(sizeBytes) + (maxBytes === null ? '' : ` of ${byteSize(maxBytes)}`)],
-    ...largest.slice(0, maxParts).map(([what, taken]): Fact => [`Size of ${what}`, byteSize(taken)]),
+    ['Size', roundedSize(sizeBytes) + (maxBytes === null ? '' : ` of ${roundedSize(maxBytes)}`)],
+    ...largest.slice(0, maxParts).map(([what, taken]): Fact => [`Size of ${what}`, roundedSize(taken)]),
     ['Keys', count(store.keys)],
     ['Sessions', count(store.sessions)],
     ['Locks', `${count(locks.held)} held, ${count(locks.awaited)} awaited`],
@@ -96,7 +98,7 @@ function storeFacts(store: ShownStore): readonly Fact[] {
     ['Backups copied elsewhere', backups?.copies && copiesOf(backups.copies)],
     [
       backups?.lastFailure?.isCopy ? 'Last failed copy' : 'Last failed backup',
-      backups?.lastFailure && `${duration(backups.lastFailure.ageMs)} ago, on ${backups.lastFailure.member}`,
+      backups?.lastFailure && `${measuredDuration(backups.lastFailure.ageMs)} ago, on ${backups.lastFailure.member}`,
     ],
     ['Stores of the members', comparison && comparisonOf(comparison)],
   ]
@@ -105,7 +107,7 @@ function storeFacts(store: ShownStore): readonly Fact[] {
 function backupOf(newest: NonNullable<ShownStore['backups']>['newest']): string {
   if (newest === null) return 'none known'
   const lack = newest.isComplete ? '' : ', without the application'
-  return `${duration(newest.ageMs)} ago, on ${newest.member}, ${byteSize(newest.sizeBytes)}${lack}`
+  return `${measuredDuration(newest.ageMs)} ago, on ${newest.member}, ${roundedSize(newest.sizeBytes)}${lack}`
 }
 
 function copiesOf(copies: readonly { readonly member: string }[]): string {

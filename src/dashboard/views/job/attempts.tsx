@@ -1,9 +1,10 @@
 // The attempts of a job on a time line, the newest first.
 
+import { measuredDuration } from '../../../common/duration.ts'
 import { heldRunOf } from '../../../common/job-words.ts'
 import type { ShownJob } from '../../node/answers.ts'
 import { Card } from '../../parts/card.tsx'
-import { age, dateTime, duration } from '../../words.ts'
+import { age, dateTime } from '../../words.ts'
 import { Stack } from './stack.tsx'
 
 const outcomes: Readonly<Record<ShownJob['history'][number]['outcome'], readonly [tone: string, words: string]>> = {
@@ -25,7 +26,8 @@ export function AttemptList({ job }: { readonly job: ShownJob }) {
   const ended = history.map(({ outcome, error, stack, step, worker, startedAt, endedAt }, number) => {
     const [tone, words] = number === heldRunOf(job) ? ['delayed', 'Held'] : (outcomes[outcome] ?? ['quiet', outcome])
     const place = step === undefined ? '' : ` in “${step}”`
-    const took = startedAt === undefined ? '' : ` after ${duration(Date.parse(endedAt) - Date.parse(startedAt))}`
+    const took =
+      startedAt === undefined ? '' : ` after ${measuredDuration(Date.parse(endedAt) - Date.parse(startedAt))}`
     return (
       <li key={`${startedAt} ${endedAt} ${number}`} class={tone}>
         <Head words={words + place + took} worker={worker} at={startedAt ?? endedAt} />

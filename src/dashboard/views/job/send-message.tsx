@@ -1,10 +1,10 @@
 // The question that sends a message to a job.
 
+import { some } from '../../../common/words.ts'
 import type { SentMessageResponse, ShownJob } from '../../node/answers.ts'
 import { call, pathOf } from '../../node/call.ts'
 import type { Question } from '../../parts/action.tsx'
 import { awaitedMessages } from '../../waits.ts'
-import { names } from '../../words.ts'
 import { withTypedJson } from './typed-json.ts'
 
 export function sendMessage(job: ShownJob): Question {
@@ -16,7 +16,7 @@ export function sendMessage(job: ShownJob): Question {
       <>
         <p>
           {awaited.length > 0
-            ? `The job waits for ${names(awaited.map((name) => `“${name}”`))}. `
+            ? `The job waits for ${some(awaited.map((name) => `“${name}”`))}. `
             : 'The job waits for no message now. It keeps this one until its handler asks for it. '}
           Only the first message of a name counts, and it cannot be taken back.
         </p>

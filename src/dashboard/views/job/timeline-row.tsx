@@ -1,11 +1,12 @@
 // One step or wait of the timeline: its bar, and below it what the job has saved about it.
 
 import { useState } from 'preact/hooks'
+import { measuredDuration } from '../../../common/duration.ts'
 import { jobLink } from '../../address.ts'
 import type { ShownJob } from '../../node/answers.ts'
 import { type Fact, Facts } from '../../parts/card.tsx'
 import { JsonText } from '../../parts/json.tsx'
-import { dateTime, duration } from '../../words.ts'
+import { dateTime } from '../../words.ts'
 import type { Row } from './rows.ts'
 import { Stack } from './stack.tsx'
 import type { TimeAxis } from './time-axis.ts'
@@ -41,7 +42,7 @@ export function TimelineRow({ job, row, axis, startsOpen }: RowProps) {
             {span && untilMs !== null && <span class="bar ahead" style={between(span.toMs, untilMs)} />}
             {span && <span class={kind === 'step' ? 'bar' : 'bar wait'} style={between(span.fromMs, span.toMs)} />}
           </span>
-          <span class="length">{span && startedAt !== null && duration(span.toMs - span.fromMs)}</span>
+          <span class="length">{span && startedAt !== null && measuredDuration(span.toMs - span.fromMs)}</span>
         </summary>
         {isOpen && <Saved job={job} row={row} />}
       </details>

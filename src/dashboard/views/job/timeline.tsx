@@ -1,11 +1,12 @@
 // The steps and waits of a job on a time axis. A long workflow is shown a page at a time, and each page has its own
 // axis.
 
+import { measuredDuration } from '../../../common/duration.ts'
 import { go, jobLink, type Query } from '../../address.ts'
 import type { ShownJob } from '../../node/answers.ts'
 import { Card, Empty, Switch } from '../../parts/card.tsx'
 import { SearchBox } from '../../parts/search-box.tsx'
-import { age, count, dateTime, duration } from '../../words.ts'
+import { age, count, dateTime } from '../../words.ts'
 import { type Row, rowsOf } from './rows.ts'
 import { type TimeAxis, timeAxis } from './time-axis.ts'
 import { percent, TimelineRow } from './timeline-row.tsx'
@@ -107,7 +108,7 @@ function Scale({ axis, nowMs }: { readonly axis: TimeAxis; readonly nowMs: numbe
             .filter(({ from, to }) => to - from >= minLabelledShare)
             .map(({ from, to, lengthMs }, at) => (
               <span key={at} style={{ left: percent(from), width: percent(to - from) }}>
-                {duration(lengthMs)}
+                {measuredDuration(lengthMs)}
               </span>
             ))}
           {nowMs !== null && (

@@ -1,5 +1,7 @@
 // The summary of a queue: charts, groups, workers, memory and settings.
 
+import { measuredDuration } from '../../../common/duration.ts'
+import { roundedSize } from '../../../common/size.ts'
 import { jobLink, jobsLink, linkTo } from '../../address.ts'
 import type { GroupsResponse, HistoryResponse, QueueDiagnosis, QueueResponse } from '../../node/answers.ts'
 import { localPath, pathOf } from '../../node/call.ts'
@@ -8,18 +10,7 @@ import { Badge, Card, Empty, Facts, Loaded, Switch } from '../../parts/card.tsx'
 import { Chart, type Line, unknownSteps } from '../../parts/chart.tsx'
 import { waitWords } from '../../parts/queue-state.tsx'
 import { Count, Table } from '../../parts/table.tsx'
-import {
-  byteSize,
-  capital,
-  count,
-  dateTime,
-  duration,
-  quantity,
-  settingText,
-  shortCount,
-  sum,
-  unsetText,
-} from '../../words.ts'
+import { capital, count, dateTime, quantity, settingText, shortCount, sum, unsetText } from '../../words.ts'
 
 type Range = 'hour' | 'day'
 
@@ -84,7 +75,7 @@ function Charts({
   if (series === undefined) return null
   const first = unknownSteps(series.done)
   const steps = { fromMs: Date.parse(from) + first * stepMs, stepMs }
-  const per = stepMs === 60_000 ? 'per minute' : `per ${duration(stepMs)}`
+  const per = stepMs === 60_000 ? 'per minute' : `per ${measuredDuration(stepMs)}`
   const total = (name: string, tone: string, values: Line['values']): Line => ({
     name,
     tone,
@@ -93,7 +84,12 @@ function Charts({
   })
   const mean = (tone: string, values: Line['values']): Line => {
     const newest = values.findLast((value) => value !== null) ?? null
-    return { name: 'mean', tone, values: values.slice(first), summary: newest === null ? '–' : duration(newest) }
+    return {
+      name: 'mean',
+      tone,
+      values: values.slice(first),
+      summary: newest === null ? '–' : measuredDuration(newest),
+    }
   }
   const attempts = series.retried.map((retried, at) => (retried === null ? null : sum([retried, series.failed[at]])))
   const failures = [total('attempts', 'delayed', attempts), total('jobs', 'failed', series.failed)]
@@ -108,8 +104,8 @@ function Charts({
           lines={[total('jobs', 'done', series.done)]}
         />
         <Chart {...steps} title={`Failed ${per}`} hasBars format={shortCount} lines={failures} />
-        <Chart {...steps} title="Waiting time" format={duration} lines={[mean('waiting', series.waitMs)]} />
-        <Chart {...steps} title="Run time" format={duration} lines={[mean('running', series.runMs)]} />
+        <Chart {...steps} title="Waiting time" format={measuredDuration} lines={[mean('waiting', series.waitMs)]} />
+        <Chart {...steps} title="Run time" format={measuredDuration} lines={[mean('running', series.runMs)]} />
       </div>
       {since > from && <p class="foot">The charts begin on {dateTime(since)}. A node keeps them only in memory.</p>}
     </>
@@ -229,7 +225,7 @@ const partNames: Readonly<Record<string, string>> = {
 function Memory({ bytes }: { readonly bytes: Readonly<Record<string, number>> }) {
   const parts = Object.entries(bytes).filter(([, taken]) => taken > 0)
   return (
-    <Card title="Memory" aside={byteSize(sum(Object.values(bytes)))}>
+    <Card title="Memory" aside={roundedSize(sum(Object.values(bytes)))}>
       {parts.length > 0 && (
         <div class="shares">
           {parts.map(([name, taken]) => (
@@ -241,7 +237,7 @@ function Memory({ bytes }: { readonly bytes: Readonly<Record<string, number>> })
         facts={parts.map(([name, taken]) => [
           partNames[name] ?? capital(name),
           <span key={name} class={`dot ${name}`}>
-            {byteSize(taken)}
+            {roundedSize(taken)}
           </span>,
         ])}
       />

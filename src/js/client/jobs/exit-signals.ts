@@ -3,6 +3,7 @@
 
 import { constants } from 'node:os'
 import { isMainThread } from 'node:worker_threads'
+import { plural } from '../../../common/words.ts'
 import { nowMs } from '../clock.ts'
 
 type Stop = (options?: { readonly graceMs: number }) => Promise<void>
@@ -82,7 +83,7 @@ async function onSignal(signal: NodeJS.Signals): Promise<void> {
 function tellOfWait(isHandled: boolean): void {
   const jobs = [...stops].reduce((sum, { countJobs }) => sum + (countJobs?.() ?? 0), 0)
   const advice = isHandled ? '' : '. Press Ctrl-C again to stop now, which costs no attempt'
-  if (jobs > 0) console.error(`raft-sidecar: Waiting for ${jobs} running ${jobs === 1 ? 'job' : 'jobs'}${advice}`)
+  if (jobs > 0) console.error(`raft-sidecar: Waiting for ${plural(jobs, 'running job')}${advice}`)
 }
 
 /** Many packages load signal-exit, which also ends the process only if it is the last listener. */

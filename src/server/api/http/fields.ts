@@ -2,7 +2,7 @@
 // expected.
 
 import { Type } from 'typebox'
-import { readDurationMs, unitsMs } from '../../../common/duration.ts'
+import { exactDuration, readDurationMs } from '../../../common/duration.ts'
 import { parseSizeBytes } from '../../../common/size.ts'
 import { isWellFormed } from '../../json/json.ts'
 import { isPlainName } from '../../store/commands/fields.ts'
@@ -25,16 +25,7 @@ export function durationOf(name: string, text: string, minimumMs = 0): number {
   const sumMs = readDurationMs(text)
   if (Number.isNaN(sumMs)) throw wrong(name, text, 'give a number with ms, s, m, h or d, such as 30s')
   if (sumMs >= minimumMs && sumMs <= limits.durationMs) return Math.round(sumMs)
-  throw wrong(name, text, `give ${showDuration(minimumMs)} to ${showDuration(limits.durationMs)}`)
-}
-
-/** Formats a duration as text such as `30s`, in a unit that divides it evenly. */
-export function showDuration(durationMs: number): string {
-  const [unit, unitMs] = Object.entries(unitsMs).find(([, each]) => durationMs > 0 && durationMs % each === 0) ?? [
-    's',
-    1,
-  ]
-  return `${durationMs / unitMs}${unit}`
+  throw wrong(name, text, `give ${exactDuration(minimumMs)} to ${exactDuration(limits.durationMs)}`)
 }
 
 /**

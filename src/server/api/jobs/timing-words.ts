@@ -1,12 +1,13 @@
 // The timing of a schedule in English.
 
 import cronstrue from 'cronstrue'
+import { exactDuration } from '../../../common/duration.ts'
 import type { Timing } from '../../store/commands/schedule-commands.ts'
-import { showDuration, timeText } from '../http/fields.ts'
+import { timeText } from '../http/fields.ts'
 
 export function timingWords(timing: Timing): string {
   if (timing.kind === 'at') return `Once, at ${timeText(timing.atMs)}`
-  if (timing.kind === 'every') return `Every ${showDuration(timing.everyMs)}`
+  if (timing.kind === 'every') return `Every ${exactDuration(timing.everyMs)}`
   const { cron, timezone } = timing
   try {
     // The package does not know the `+` with which day and weekday must both match.

@@ -1,6 +1,7 @@
 // The options of a job as requests and answers have them. All of it follows from the table in common/job-options.ts.
 
 import { type Static, type TObject, type TOptional, type TSchema, type TString, Type } from 'typebox'
+import { exactDuration } from '../../../common/duration.ts'
 import { type FailureTarget, targetOfText } from '../../../common/failure-target.ts'
 import {
   addOptionRows,
@@ -19,7 +20,7 @@ import {
 import { compileHasAny } from '../../store/commands/field-lists.ts'
 import type { JobSettings } from '../../store/commands/job-changes.ts'
 import { limits } from '../../store/commands/limits.ts'
-import { Duration, durationOf, integerOf, showDuration, Time } from '../http/fields.ts'
+import { Duration, durationOf, integerOf, Time } from '../http/fields.ts'
 import { nullable, urlFlag } from '../http/schemas.ts'
 import { FailureTargetField, targetOf } from './failure-target.ts'
 
@@ -63,7 +64,7 @@ interface Conversion {
 
 const conversions: Readonly<Record<KindOf<JobSettingName>, Conversion>> = {
   count: { read: (count) => count, show: (count) => count },
-  duration: { read: (text: string, { publicName, least }) => durationOf(publicName, text, least), show: showDuration },
+  duration: { read: (text: string, { publicName, least }) => durationOf(publicName, text, least), show: exactDuration },
   target: { read: (target: FailureTarget) => targetOf(target), show: (target) => target },
 }
 

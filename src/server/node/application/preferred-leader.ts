@@ -5,6 +5,7 @@
 // would get the leadership back forever, and each time users would suffer. So its wait grows with each short
 // leadership: 1 minute, 4, 16, and then 64.
 
+import { shortDuration } from '../../../common/duration.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import { leaderPriorityOf } from '../../status/leader-priority.ts'
@@ -88,7 +89,7 @@ export class PreferredLeader implements Duty {
       const seconds = Math.ceil(this.#waitMs(id, nowMs) / 1000)
       const setbacks = this.#setbacksOf(id, nowMs)
       const cause = setbacks > 1 ? `, after ${setbacks} short leaderships` : ''
-      return `it must wait ${seconds < 120 ? `${seconds} s` : `${Math.ceil(seconds / 60)} min`}${cause}`
+      return `it must wait ${shortDuration(seconds * 1000)}${cause}`
     }
     // The voter that is due first will lead next, and `status` has room for only one.
     const dueInMs = (id: NodeId) => (this.#obstacleTo(id, nowMs) === null ? this.#waitMs(id, nowMs) : longestWaitMs + 1)

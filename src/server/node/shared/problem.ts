@@ -4,7 +4,7 @@ import type { ProblemName } from '../../../common/problem-names.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { Remedy } from '../../status/remedy.ts'
 
-export { list, some } from '../../status/name-lists.ts'
+export { list, plural, some } from '../../../common/words.ts'
 export { type WaitReason, waitReasons } from '../../status/wait-reasons.ts'
 export type { ProblemName, Remedy }
 
@@ -62,11 +62,6 @@ export function warning(
   fails: readonly ReadyCheck[] = [],
 ): FoundProblem {
   return { name, severity: 'warning', member: null, what, next, fails, ageMs: 0 }
-}
-
-/** Returns the count with the singular or plural noun, such as "1 queue" or "3 queues". */
-export function plural(count: number, one: string, many: string): string {
-  return `${count} ${count === 1 ? one : many}`
 }
 
 /** Returns a sentence that names other members or queues with the same kind of problem. Their causes may differ. */

@@ -4,6 +4,7 @@
 
 import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
+import { roundedSize } from '../../../common/size.ts'
 import { StorageFullError } from '../../base/errors.ts'
 import { SteadyWriter } from '../../base/large-files.ts'
 import type { IncomingSnapshot, SnapshotFile, StoredSnapshot } from '../../node/ports.ts'
@@ -263,7 +264,7 @@ export class SnapshotStore {
       await disk.remove(temporary).catch(() => {})
       this.#lackedAfterBytes = writtenBytes
       const attempt = `take a snapshot through entry ${lastIncluded.index}`
-      const need = `It needs more than ${megabytes(writtenBytes)} besides the log. Free some space, for example by moving backups to another disk`
+      const need = `It needs more than ${roundedSize(writtenBytes)} besides the log. Free some space, for example by moving backups to another disk`
       throw new StorageFullError(`Cannot ${attempt}: the disk is too full for it. ${need}`, { cause: error })
     } finally {
       space.returned()
@@ -382,11 +383,6 @@ async function copy(
   writer: SteadyWriter,
 ): Promise<void> {
   for await (const piece of part ?? []) for (const chunk of encode(piece)) await writer.write(chunk)
-}
-
-/** Formats a size for a message, rounded up to whole megabytes: "12 MB". */
-function megabytes(bytes: number): string {
-  return `${Math.ceil(bytes / 1_000_000)} MB`
 }
 
 /** Where the content of a snapshot comes from. `failure` holds what it threw. */

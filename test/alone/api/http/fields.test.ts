@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { durationOf, showDuration, timeOf } from '../../../../src/server/api/http/fields.ts'
+import { exactDuration } from '../../../../src/common/duration.ts'
+import { durationOf, timeOf } from '../../../../src/server/api/http/fields.ts'
 import { limits } from '../../../../src/server/store/commands/limits.ts'
 import { fc } from '../../../tools/fast-check.ts'
 
@@ -15,7 +16,7 @@ test('a duration may have several parts, and is never guessed', () => {
 
 test('every duration is read as it was written', () => {
   fc.assert(
-    fc.property(fc.integer({ min: 0, max: limits.durationMs }), (ms) => durationOf('ttl', showDuration(ms)) === ms),
+    fc.property(fc.integer({ min: 0, max: limits.durationMs }), (ms) => durationOf('ttl', exactDuration(ms)) === ms),
   )
 })
 

@@ -4,6 +4,7 @@
 // Unchanged code skips saved steps too: those in the work of a saved step, and the fallback for an error that does not
 // happen again. So only records with the mark `sure` count. Release 0.6 wrote no such marks.
 
+import { inflect, some } from '../../../../common/words.ts'
 import { prefixes } from '../../../../common/workflow.ts'
 import { ownError } from '../../error.ts'
 import { runningText } from '../outcomes.ts'
@@ -51,9 +52,8 @@ export class Path {
 }
 
 function warningOf(steps: readonly string[]): string {
-  const named = steps.slice(0, maxNamed).map((name) => JSON.stringify(name))
-  const more = steps.length > maxNamed ? ` and ${steps.length - maxNamed} more` : ''
-  const problem = `The handler has passed by the saved ${steps.length === 1 ? 'step' : 'steps'} ${named.join(', ')}${more}`
+  const names = steps.map((name) => JSON.stringify(name))
+  const problem = `The handler has passed by the saved ${inflect(steps.length, 'step')} ${some(names, maxNamed)}`
   const advice = 'Unless a deployment has removed that code, the job has changed its path: check its timeline'
   return `${problem}. ${advice}. To keep jobs on their paths, give the worker a \`version\``
 }

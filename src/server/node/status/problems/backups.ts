@@ -1,6 +1,7 @@
 // Backups that have stopped or fail, the pause after a restore, and failed jobs that were lost. These problems are
 // warnings and fail no check of /readyz.
 
+import { durationInWords } from '../../../../common/duration.ts'
 import { manualEntry } from '../../../../common/problem-names.ts'
 import type { StoreStatus } from '../../contract.ts'
 import { alsoFor, type FoundProblem, list, plural, sentence, some, warning } from '../../shared/problem.ts'
@@ -17,8 +18,9 @@ export function backupProblems({ backups }: StoreStatus): readonly FoundProblem[
   const problems: FoundProblem[] = []
   const overdueMs = ((newest ?? lastFailure)?.ageMs ?? 0) - maxAgeMs
   if (overdueMs > 0) {
-    const found = newest === null ? 'No backup has succeeded' : `The newest good backup is ${span(newest.ageMs)} old`
-    const what = `${found}, but one is expected at least every ${span(maxAgeMs).replace(/^1 /, '')}.`
+    const found =
+      newest === null ? 'No backup has succeeded' : `The newest good backup is ${durationInWords(newest.ageMs)} old`
+    const what = `${found}, but one is expected at least every ${durationInWords(maxAgeMs).replace(/^1 /, '')}.`
     const next =
       'Run `systemctl status raft-sidecar-backup@NAME`, or check your own timer. To expect backups less often, give `snapshot` another --max-age.'
     problems.push({ ...warning('backup-overdue', what, next), ageMs: overdueMs })
@@ -90,12 +92,4 @@ export function droppedJobProblems({ queues }: StoreStatus): readonly FoundProbl
   const what = `The queue ${first.name} has deleted ${jobs} so far, because it had more than maxFailed.${more}`
   const next = `To keep more, run \`raft-sidecar queue ${first.name} --max-failed COUNT\`. This warning ends a day after the last deletion.`
   return [warning('failed-jobs-dropped', what, next)]
-}
-
-/** Formats a duration in words, such as "5 minutes" or "3 days". */
-function span(ms: number): string {
-  const minutes = Math.floor(ms / 60_000)
-  if (minutes === 0) return plural(Math.floor(ms / 1000), 'second', 'seconds')
-  if (minutes < 120) return plural(minutes, 'minute', 'minutes')
-  return minutes < 72 * 60 ? `${Math.floor(minutes / 60)} hours` : `${Math.floor(minutes / (24 * 60))} days`
 }
