@@ -136,7 +136,7 @@ for (const [name, strike] of Object.entries(faults)) {
         for (let second = 0; scene.leader !== preferred; second++) {
           assert.ok(second < 17 * 60, `It does not lead: ${JSON.stringify(reasonsOn(other))}`)
           if (second === 10 * 60)
-            assert.match(String(reasonsOn(other)?.[0]?.reason), /^it must wait [67] min, after 3 short/)
+            assert.match(String(reasonsOn(other)?.[0]?.reason), /^it must wait (5m \d+s|6m( \d+s)?|7m), after 3 short/)
           pass(scene, 1000)
         }
         pausesMs.push(scene.world.trueMs - lostMs)

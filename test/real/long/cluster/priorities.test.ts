@@ -27,7 +27,7 @@ test('a member of release 0.10 counts as 1, and an operator overrides the priori
     await cluster.kill('n2', 'SIGTERM')
     cluster.start('n2', release.program)
   }
-  await says(/^Preferred +n2 does not lead: it must wait [1-3]?\d s$/m)
+  await says(/^Preferred +n2 does not lead: it must wait [1-3]?\ds$/m)
   await leads('n2')
 
   await cluster.kill('n1', 'SIGTERM')

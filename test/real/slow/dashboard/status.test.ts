@@ -39,7 +39,7 @@ test('the overview shows a new problem without a reload, and says when it has lo
   for (const text of [
     'Writes through this node fail.',
     'The disk of n1 is full.',
-    'Critical for 4 min. Free some space.',
+    'Critical for 4m. Free some space.',
   ])
     await sees(page, text)
   await page.waitForFunction("document.title === '(!) n1 of orders'")
@@ -104,7 +104,7 @@ test('the cluster shows indexes of 14 digits on one line on a phone, and names a
   const { page } = await open(t, { ...indexes, members }, { activity })
   await page.setViewportSize({ width: 320, height: 700 })
   await show(page, 'cluster')
-  for (const text of ['Commits per secondnow 30', 'Commit latencynow 2 ms', 'Application delaynow 400 ms'])
+  for (const text of ['Commits per secondnow 30', 'Commit latencynow 2ms', 'Application delaynow 400ms'])
     await sees(page, text)
   assert.match(String(await rowsOf(page, 'Members').last().textContent()), /^<img.*refused/)
   const lines = await page

@@ -47,8 +47,8 @@ WARNING   n1 does not reach n3. The cluster continues, but one more failure
           For details and the manual, run \`raft-sidecar why\`.
 
 MEMBER  ROLE         FOR     LOG LACKS   FREE DISK  APP   RELEASE  NODE.JS
-n1      leader       1h 0m   nothing     12 GiB     ok    0.4.0    24.11.1
-n2      follower     1h 0m   40 entries  FULL       none  0.4.0    -
+n1      leader       1h      nothing     12 GiB     ok    0.4.0    24.11.1
+n2      follower     1h      40 entries  FULL       none  0.4.0    -
 n3      UNREACHABLE  4m 12s  -           -          -     -        -
 
 Cluster      orders, version 5
