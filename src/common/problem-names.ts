@@ -785,8 +785,7 @@ export const problemNames = [
    * Fix the cause, and start that service again.
    *
    * The warning of a backup ends with that machine's next whole backup, and the warning of a copy with its next good
-   * copy. Both also end after `--max-age`. A node of release 0.10 names the machine of a failed copy as `n1/copy`, and
-   * warns until then.
+   * copy. Both also end after `--max-age`.
    */
   'backup-failed',
   /**
@@ -845,10 +844,10 @@ export const problemNames = [
    */
   'versions-differ',
   /**
-   * Some features are unavailable, because a member runs an older release or cannot be reached.
+   * The cluster version cannot rise, because a member runs an older release or cannot be reached.
    *
-   * Start or [upgrade](../operate/upgrading.md) the members that the message names. The features then become available
-   * automatically.
+   * Start or [upgrade](../operate/upgrading.md) the members that the message names. If the problem is critical, this
+   * node accepts no writes: [stop all nodes and upgrade](../operate/upgrading.md#stop-all-nodes-and-upgrade).
    */
   'upgrade-pending',
   /**

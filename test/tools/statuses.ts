@@ -1,7 +1,7 @@
 // The status of a healthy follower in a cluster of three, which each test can change.
 // Only this file lists every field, so a new field needs a default here and no change in other tests.
 
-import { since } from '../../src/common/cluster-version.ts'
+import { floorVersion } from '../../src/common/cluster-version.ts'
 import { describeStatus, type StatusResponse } from '../../src/server/api/cluster/status.ts'
 import type {
   ApplicationStatus,
@@ -204,7 +204,7 @@ export function withInstances(
   const members = ['n1', 'n2', 'n3'].map((id) =>
     member(id, { report: report({ leader: 'n2', application, instance: { ...instance, ...changes[id] } }) }),
   )
-  return { clusterVersion: since.instances, application, machine: { ...machine, ...change }, members }
+  return { application, machine: { ...machine, ...change }, members }
 }
 
 export function nodeStatus(change: Partial<NodeStatus> = {}): NodeStatus {
@@ -212,7 +212,7 @@ export function nodeStatus(change: Partial<NodeStatus> = {}): NodeStatus {
     id: 'n1',
     role: 'follower',
     term: 3,
-    clusterVersion: since.commandsAndKeys,
+    clusterVersion: floorVersion,
     upgradeWaitsFor: [],
     leader: { id: 'n2', term: 3, self: false, appUrl: null },
     holdsQuorum: false,

@@ -2,9 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { since } from '../../../../../src/common/cluster-version.ts'
+import { floorVersion } from '../../../../../src/common/cluster-version.ts'
 import type { NodeStatus, OtherCluster } from '../../../../../src/server/node/contract.ts'
 import { Diagnosis, findProblems, type ReadyCheck, summarize } from '../../../../../src/server/node/status/diagnosis.ts'
+import { olderRelease } from '../../../../../src/server/peers/handshake/handshake.ts'
 import {
   application,
   disk,
@@ -19,6 +20,7 @@ import {
 
 const down = { reachable: false, leader: false }
 const alone = [member('n1'), member('n2', down), member('n3', down)]
+const tooOld = (id: string) => member(id, { ...down, refusal: olderRelease(id) })
 const self = { id: 'n1', term: 3, self: true, appUrl: null }
 
 interface Case {
@@ -431,13 +433,23 @@ const cases: readonly Case[] = [
     says: "The voter n4 does not answer. The cluster continues, and survives 1 more failure. On its machine, run `systemctl status 'raft-sidecar@*'`.",
   },
   {
-    when: 'a member keeps the cluster at version 6',
-    change: {
-      clusterVersion: since.managedVoters - 1,
-      maxVoters: null,
-      upgradeWaitsFor: [{ id: 'n3', reason: 'older-release' }],
-    },
-    says: 'Until cluster version 7, every node that joins becomes a voter, and lost voters are not replaced. Names, unique keys, own settings, progress, steps and children of jobs need cluster version 9. So do fair groups, the limits of groups and queues, editing a job, and deleting a queue. The cluster stays at 6, because n3 runs an older release. Start this release on n3.',
+    when: 'a leader of the previous release stays below the floor',
+    change: { clusterVersion: 12, upgradeWaitsFor: [{ id: 'n3', reason: 'unreachable' }] },
+    says: `n1 accepts no writes until the cluster has version ${floorVersion}. The cluster has version 12, because n3 is not reachable. If this lasts, the leader runs an older release, so stop all nodes, upgrade them, and start them.`,
+    fails: ['leader'],
+    isCritical: true,
+  },
+  {
+    when: 'the other voters are too old for a rolling upgrade',
+    change: { leader: null, members: [member('n1'), tooOld('n2'), tooOld('n3')] },
+    says: 'No leader: n2 and n3 refuse the connections of n1. n1 reaches 1 of 3 voters, itself included, and 2 are needed. Writes fail. Reads with `consistency=local` still work. n2 runs an older release, so stop all nodes, upgrade them, and start them.',
+    fails: ['leader', 'caught-up'],
+    isCritical: true,
+  },
+  {
+    when: 'one member is too old for the upgraded majority',
+    change: { members: [member('n1'), member('n2'), tooOld('n3')] },
+    says: "n3 and n1 refuse each other's connections: n3 runs an older release, so stop all nodes, upgrade them, and start them. To see more, run `journalctl -u 'raft-sidecar@*' -p warning` on both.",
   },
   {
     when: 'a clock is behind',

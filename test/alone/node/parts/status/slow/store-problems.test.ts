@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
-import { since } from '../../../../../../src/common/cluster-version.ts'
+import { floorVersion, since } from '../../../../../../src/common/cluster-version.ts'
 import type { NodeStatus, StoreStatus } from '../../../../../../src/server/node/contract.ts'
 import { describeQueues } from '../../../../../../src/server/node/services/jobs/queue-status.ts'
 import { DueTimes } from '../../../../../../src/server/node/services/schedules/due-times.ts'
@@ -259,8 +259,7 @@ test('a full store names its largest parts, and advice that deletes something sa
   }
   const queues = Array.from({ length: 100 }, (_, n) => queue(`q${n}`, { bytes: { ...noBytes, keptIds: 750 + n } }))
   assert.match(problemsOf({ ...full, queues }), /the ids of ended jobs of 100 queues, most in q99 \(80 %\)/)
-  assert.match(problemsOf(full, { clusterVersion: since.reserve }), /leaves no record.*Delete keys/)
-  assert.doesNotMatch(problemsOf(full, { clusterVersion: since.reserve - 1 }), /no record/)
+  assert.match(problemsOf(full), /leaves no record.*Delete keys/)
 })
 
 test('a full store advises no retry and no deletion of jobs that have failed before a restore', () => {
@@ -346,15 +345,10 @@ test('the status names the members that keep the cluster version too low', () =>
     { id: 'n2', reason: 'older-release' },
     { id: 'n3', reason: 'unreachable' },
   ] as const
-  assert.match(
-    problemsOf({}, { clusterVersion: since.tables - 1, upgradeWaitsFor }),
-    /^upgrade-pending: .*stays at 5, because n2 runs an older release and n3 is not reachable\./,
+  assert.equal(
+    problemsOf({}, { upgradeWaitsFor }),
+    `upgrade-pending: The cluster stays at version ${floorVersion}, because n2 runs an older release and n3 is not reachable. Start this release on n2 and n3.`,
   )
-  assert.match(
-    problemsOf({}, { clusterVersion: since.jobDetails - 1, upgradeWaitsFor }),
-    /^upgrade-pending: Names, unique keys, .* need cluster version 9\..*stays at 8, because n2/,
-  )
-  assert.equal(problemsOf({}, { clusterVersion: since.jobDetails - 1, upgradeWaitsFor: [] }), '')
 })
 
 test('the status says when jobs wait because the clocks were set back', () => {
