@@ -3,7 +3,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Refusal } from '../http/problem.ts'
 import { commandTooLarge } from './body.ts'
-import { lineEndsAdvice, readOne } from './several-values.ts'
+import { readBatchLine } from './several-values.ts'
 
 export const maxLines = 10_000
 /** Each line appends `/` and its number to the key of the batch. */
@@ -30,7 +30,7 @@ export async function readLines(
     if (line.length === 0 && number > 1 && isBlank(body.subarray(start))) return
     if (number > maxLines) throw tooLarge(`more than ${maxLines} lines`)
     if (line.length === 0) throw new Refusal('invalid-command', `Line ${number} is empty: send one JSON text per line.`)
-    readOne(line, lineEndsAdvice, () => {
+    readBatchLine(line, () => {
       if (line.length > maxLineBytes) throw commandTooLarge(`Line ${number}`, maxLineBytes)
       use(line, number)
     })

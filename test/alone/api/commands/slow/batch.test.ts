@@ -136,6 +136,16 @@ const refused: readonly [what: string, body: string | Buffer, status: number, co
   ['an empty line that ends with CRLF', '1\r\n\r\n2', 400, 'invalid-command', /^Line 2 is empty/],
   ['a blank line', '1\n  \n2', 400, 'invalid-command', /^Line 2 is not valid JSON/],
   ['a line that is not JSON', '1\n2\n{', 400, 'invalid-command', /^Line 3 is not valid JSON/],
+  [
+    'a pretty-printed array',
+    JSON.stringify([{ a: 1 }, 2], null, 2),
+    400,
+    'invalid-command',
+    /^Line 1 .*pretty-printed/,
+  ],
+  ['an item of an array in each line', '[{"a":1}, \r\n{"a":2}]', 400, 'invalid-command', /^Line 1 .*pretty-printed/],
+  ['lines that end only with CR', '{"a":1}\r{"a":2}\r', 400, 'invalid-command', /^Line 1 .*end only with CR/],
+  ['many lines that end only with CR', '{"a":1}\r'.repeat(500), 413, 'command-too-large', /end only with CR/],
   ['two values in a line', '1 2\n', 400, 'invalid-command', /^Line 1 is not valid JSON/],
   [
     'a line that is nested too deeply',
