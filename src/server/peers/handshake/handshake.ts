@@ -125,7 +125,7 @@ export function decodeRefusal(fields: Fields): PeerRefusal {
   const refusal = { code: fields.text('code', maxNameLength), sentence: fields.text('sentence', maxSentenceLength) }
   if (refusal.code === forked) return { ...refusal, fork: { index: fields.integerOrNull('index of the fork') } }
   if (refusal.code === lostData) return { ...refusal, standing: decodeStanding(fields) }
-  if ((refusal.code !== notAMember && refusal.code !== departedCode) || !fields.hasMore) return refusal
+  if (refusal.code !== notAMember && refusal.code !== departedCode) return refusal
   return { ...refusal, committedIndex: fields.integer('committedIndex') }
 }
 

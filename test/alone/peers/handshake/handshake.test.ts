@@ -190,7 +190,7 @@ describe('answers', { concurrency: true }, () => {
     ['founding', encodeHello(hello('b', 'a', { foundingDigest: '02' })), /\(founding\)/],
     [
       'not-a-member',
-      encodeRefusal({ code: 'not-a-member', sentence: 'go away' }),
+      encodeRefusal({ code: 'not-a-member', sentence: 'go away', committedIndex: 0 }),
       /^Connection refused by b .*\(not-a-member\), it says: go away/,
     ],
     ['a-later-reason', encodeRefusal({ code: 'a-later-reason', sentence: 'so' }), /\(a-later-reason\), it says: so/],
