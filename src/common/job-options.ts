@@ -1,7 +1,7 @@
 // The options of a job. The store's check, the lines of the log, the API's schemas, the flags of the command line and
 // the lists of the TypeScript client all come from these rows. Users see each name without `Ms`.
 //
-// A repeated request must give the same bytes as in earlier releases. The log and the snapshots have the options in the
+// A repeated request must give the same bytes after an upgrade. The log and the snapshots have the options in the
 // order of the rows, so a new row comes last. store/README.md says how to add one.
 
 import { since } from './cluster-version.ts'
@@ -15,7 +15,7 @@ export interface JobOption {
   readonly kind: OptionKind
   /** The least value of a count or a duration, if it is not 1 for a count and 0 for a duration. */
   readonly least?: number
-  /** The cluster version that has brought it. Below that version, the store ignores it and the API refuses it. */
+  /** The cluster version that has brought it. Below that version, the store ignores it. */
   readonly since: number
   readonly notFor?: readonly Taker[]
   readonly about: string

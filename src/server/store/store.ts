@@ -98,7 +98,7 @@ export interface StoreView {
    * the current items.
    */
   changesAfter(index: number): readonly Change[] | null
-  /** Whether the store takes this idempotency key as a numbered one. See numbered-keys.ts. */
+  /** Whether this idempotency key is a numbered one, whatever the store's version. See numbered-keys.ts. */
   isNumbered(key: string): boolean
 }
 
@@ -234,7 +234,7 @@ export class Store implements StoreView {
   }
 
   isNumbered(key: string): boolean {
-    return this.version >= since.numberedKeys && this.#tables.numberedKeys.isNumbered(key)
+    return this.#tables.numberedKeys.isNumbered(key)
   }
 
   /** Whether the client has declared that it will not repeat the request with this numbered key. */
@@ -247,7 +247,8 @@ export class Store implements StoreView {
     const { kind, payload } = repeat
     if (first.digest === kind) return true
     if (isChecksum(first.digest)) return hasChecksum(repeat, first.digest)
-    if (this.#digestOf(kind, payload) === first.digest) return true
+    // A repeat may be signed although the store is still below the floor.
+    if (this.#digest(kind, kind === 'store' ? unsigned(payload) : payload) === first.digest) return true
     return kind === 'store' && this.#digest(kind, meaningOf(payload, parseStoreCommand(payload))) === first.digest
   }
 
@@ -332,7 +333,7 @@ export class Store implements StoreView {
     const { key } = entry
     if (key === null) return
     const { index, term, timestampMs, clusterTimeMs } = entry
-    const isNumbered = this.isNumbered(key)
+    const isNumbered = this.version >= since.numberedKeys && this.isNumbered(key)
     const table = isNumbered ? this.#tables.numberedKeys : this.idempotencyKeys
     table.add({
       key,

@@ -8,7 +8,7 @@ export const storeBugs: readonly PlantedBug[] = [
     ...bug(
       'digest ignored',
       'server/store/store.ts',
-      'if (this.#digestOf(kind, payload) === first.digest) return true',
+      "if (this.#digest(kind, kind === 'store' ? unsigned(payload) : payload) === first.digest) return true",
       'return true',
     ),
     directed:
@@ -152,8 +152,8 @@ export const storeBugs: readonly PlantedBug[] = [
     bug(
       'numbered key used before the version was raised',
       'server/store/store.ts',
-      'this.version >= since.numberedKeys && this.#tables',
-      'this.#tables',
+      'this.version >= since.numberedKeys && this.isNumbered',
+      'this.isNumbered',
     ),
     // Schedules
     {

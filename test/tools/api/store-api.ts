@@ -7,7 +7,7 @@ import type { ApiOptions } from '../../../src/server/api/options.ts'
 import { createApi } from '../../../src/server/api/server.ts'
 import { SessionEvents } from '../../../src/server/api/sessions/session-stream.ts'
 import { spokenVersions } from '../../../src/server/peers/handshake/protocol-version.ts'
-import { type KitSetup, leader } from '../node/node-kit.ts'
+import { type KitSetup, leader, type NodeKit } from '../node/node-kit.ts'
 import { assertFits, readDocument } from './described.ts'
 import { openEvents } from './event-source.ts'
 import { apiOptions, jsonType, portOf, type Reply, sender } from './running-api.ts'
@@ -17,6 +17,11 @@ export const startTime = '2027-01-01T00:00:00.000Z'
 
 export async function startStoreApi(t: TestContext, setup: KitSetup = {}, options: Partial<ApiOptions> = {}) {
   const kit = await leader({ voters: ['n1'], version: spokenVersions.newest, hasApplication: false, ...setup }, [])
+  return await serveKit(t, kit, options)
+}
+
+/** The same for a node in any state. */
+export async function serveKit(t: TestContext, kit: NodeKit, options: Partial<ApiOptions> = {}) {
   kit.clock.wallMs = Date.parse(startTime)
   // Real clients keep sending requests while a test waits for the node to become idle.
   kit.maxTurns = 100_000

@@ -9,7 +9,7 @@ const message = '`raft-sidecar why` shows the error.'
 
 /**
  * How delivery/http/answers.ts quotes an answer. Quotes are found in finished sentences, because those also
- * come from members of earlier releases. A long sentence may have lost its closing quotation mark on the way.
+ * come from other members. A long sentence may have lost its closing quotation mark on the way.
  */
 const quote =
   /(answered \d{3} |with raft-position |a redirect to |rejects command \d+[^:"]*: |last error: (?:\([^)]*\) )?)"(?:[^"\\]|\\.)*"?/g

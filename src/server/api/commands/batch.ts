@@ -67,7 +67,7 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
         200: json('The result of each line; some lines may have failed', BatchResponse),
         202: json('The same without results, for `wait=committed`', BatchCommittedResponse),
       },
-      problems: [...proposalProblems, 'batch-too-large', 'upgrade-pending'],
+      problems: [...proposalProblems, 'batch-too-large'],
       reader: 'application',
     },
     async (request, reply) => {

@@ -39,7 +39,7 @@ export function addCommands(route: AddRoute, context: ApiContext): void {
         200: json('The command is committed and applied', CommandResponse),
         202: json('The command is committed, for `wait=committed`', CommittedResponse),
       },
-      problems: [...proposalProblems, 'apply-pending', 'command-skipped', 'set-aside', 'upgrade-pending'],
+      problems: [...proposalProblems, 'apply-pending', 'command-skipped', 'set-aside'],
       reader: 'application',
     },
     async (request, reply) => {

@@ -68,6 +68,7 @@ export function addSkip(route: AddRoute, context: ApiContext): void {
         'commit-timeout',
         'read-timeout',
         'storage-full',
+        'upgrade-pending',
       ],
     },
     async (request, reply) => {

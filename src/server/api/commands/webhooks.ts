@@ -218,8 +218,7 @@ export const webhooks = {
       body: { 'application/octet-stream': { schema: State } },
       headers: {
         'raft-position': positionHeader.description,
-        'raft-length':
-          'Size of the state in bytes, which equals Content-Length unless a proxy has dropped that. Nodes before release 0.10 send chunks, and neither header.',
+        'raft-length': 'Size of the state in bytes, which equals Content-Length unless a proxy has dropped that.',
         'raft-version':
           'The application version that the state needs. Sent only to an application that answers with `machine`. Missing means 1.',
       },

@@ -225,10 +225,7 @@ export function internalProblem(method: string): ProblemDetails {
   return { detail, code: 'internal-error', ...outcomeFieldOf(method, 'unknown') }
 }
 
-/**
- * The error codes that always come with a `reason`. If `reason` were missing, a client would assume a node of release
- * 0.8, and would parse `detail` instead.
- */
+/** The error codes that always come with a `reason`, so that no client needs to parse `detail`. */
 const codesWithReason: ReadonlySet<Code> = new Set(['invalid-command', 'invalid-parameter', 'not-found'])
 
 /** Returns the JSON body of an error answer (RFC 9457). */

@@ -74,5 +74,6 @@ export const proposalProblems: readonly Code[] = [
   'commit-timeout',
   'result-unknown',
   'storage-full',
+  'upgrade-pending',
   'unsupported-media-type',
 ]

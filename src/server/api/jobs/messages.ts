@@ -31,7 +31,7 @@ export function addMessages(route: AddRoute, context: ApiContext): void {
       tag: 'jobs',
       summary: 'Send a message to a job',
       description:
-        'The body is the value, as JSON or as text. A number or a boolean needs `content-type: application/json`. Without a body, the value is null. The job keeps the message until its handler waits for it. The first message of a name counts. This needs cluster version 10.',
+        'The body is the value, as JSON or as text. A number or a boolean needs `content-type: application/json`. Without a body, the value is null. The job keeps the message until its handler waits for it. The first message of a name counts.',
       query: WaitQuery,
       params: { ...queueParams, id: 'Id of the job', name: 'The name that the handler waits for' },
       headers: proposalHeaders,

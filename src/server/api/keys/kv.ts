@@ -110,14 +110,7 @@ export function addKv(route: AddRoute, context: ApiContext): void {
       body: { 'application/json': Type.Unknown({ description: 'Any JSON value' }), 'text/plain': Type.String() },
       answers: { 200: json('The key is set', KvSetResponse) },
       answerHeaders: ['ETag'],
-      problems: [
-        ...proposalProblems,
-        'condition-failed',
-        'store-full',
-        'session-ended',
-        'read-timeout',
-        'upgrade-pending',
-      ],
+      problems: [...proposalProblems, 'condition-failed', 'store-full', 'session-ended'],
     },
     async (request, reply) => {
       const key = keyOf(request)

@@ -82,8 +82,7 @@ export const finishFields = {
   held: Type.Optional(
     Type.Object(holdFields, {
       ...closed,
-      description:
-        'With `snooze`: this worker cannot continue the workflow, so another one is preferred. This needs cluster version 12',
+      description: 'With `snooze`: this worker cannot continue the workflow, so another one is preferred',
     }),
   ),
   waitForChildren: yes(
@@ -229,7 +228,7 @@ export function additionOf(
   if ((options.toFront ?? options.toBack) && group !== undefined)
     throw wrong('The jobs of a group keep their order: leave out `toFront` and `toBack`, or `group`.')
   const { delayMs, atMs } = dueTimeOf(options)
-  // A repeated request must give the same bytes as in earlier releases, so new fields come last.
+  // A repeated request must give the same bytes after an upgrade, so new fields come last.
   return {
     op: 'add' as const,
     queue: queueNameOf(queue),

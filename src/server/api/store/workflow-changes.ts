@@ -32,7 +32,7 @@ const Wait = Type.Object(
     for: Type.Optional(Duration('Its length, or the timeout of a message. Not for children')),
     messages: Type.Optional(
       Type.Array(Type.String(), {
-        description: `For the kind \`message\`: 1 to ${maxAwaitedMessages} names. The first of these messages ends the wait, and \`name\` only names the wait. This needs cluster version 11`,
+        description: `For the kind \`message\`: 1 to ${maxAwaitedMessages} names. The first of these messages ends the wait, and \`name\` only names the wait`,
       }),
     ),
   },

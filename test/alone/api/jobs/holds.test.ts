@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../src/common/cluster-version.ts'
 import { startStoreApi } from '../../../tools/api/store-api.ts'
 
 test('a job and its queue show a hold and a version, and a worker learns of the last attempt', async (t) => {
@@ -46,13 +45,12 @@ test('the filter `held` selects held jobs among others that wait, for lists, cou
   assert.deepEqual(await found('held=true'), [0])
 })
 
-test('a hold needs a plain snooze, a valid step and cluster version 12', async (t) => {
-  const { refuses } = await startStoreApi(t, { version: since.workflowVersions - 1 })
+test('a hold needs a plain snooze and a valid step', async (t) => {
+  const { refuses } = await startStoreApi(t)
   for (const [cause, fields] of [
     [/`held`: give it with `snooze`/, { snooze: undefined }],
     [/without `leaveGroup`/, { leaveGroup: true }],
     [/`held.step` is ""/, { held: { reason: 'no', step: '' } }],
-    [/^503 upgrade-pending: .*needs cluster version 12/, {}],
   ] as const)
     await refuses(cause, 'POST /v1/jobs/finish', {
       id: 'a',

@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../src/common/cluster-version.ts'
 import { startStoreApi, startTime } from '../../../tools/api/store-api.ts'
 
 const transact = 'POST /v1/transactions'
@@ -66,19 +65,4 @@ test('options that contradict each other are refused', async (t) => {
   await refuses(/keep their order/, transact, { then: [{ ...add, toFront: true, group: 'g' }] })
   await refuses(/`lost` without `release`/, transact, { then: [{ finishJob: 'a', token: 1, lost: true }] })
   await refuses(/session-ended/, transact, { then: [{ takeJobs: 'q', session: 'none', count: 1 }] })
-})
-
-test('all of it waits for its cluster version', async (t) => {
-  const { refuses } = await startStoreApi(t, { version: since.jobTransactions - 1 })
-  const finish = { finishJob: 'a', token: 1 }
-  for (const change of [
-    { takeJobs: 'q', session: 's', count: 1 },
-    ...[{ numbered: true }, { toFront: true }, { toBack: true }].map((more) => ({ addJob: 'q', data: 1, ...more })),
-    ...[{ delete: true }, { trim: {} }, { toBack: true }, { release: true, lost: true }].map((more) => ({
-      ...finish,
-      ...more,
-    })),
-  ])
-    await refuses(/^503 upgrade-pending/, transact, { then: [change] })
-  await refuses(/^503 upgrade-pending/, 'PUT /v1/queues/q', { pauseFor: '1s' })
 })

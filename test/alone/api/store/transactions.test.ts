@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../src/common/cluster-version.ts'
 import { hasLines } from '../../../../src/server/store/transaction-lines.ts'
 import { openEvents } from '../../../tools/api/event-source.ts'
 import { linesType, startStoreApi } from '../../../tools/api/store-api.ts'
@@ -172,32 +171,16 @@ test('a full store answers 507, and takes writes again after a delete', async (t
   await ok('POST /v1/jobs/q', 1)
 })
 
-test('before the upgrade, no new kind of entry reaches the log', async (t) => {
-  const { refuses, kit } = await startStoreApi(t, { version: since.tables - 1 })
-  const { lastIndex } = kit
-  const pending = /^503 upgrade-pending: .*version 6, and the cluster has 5/
-  for (const [request, body] of growing) await refuses(pending, request, body)
-  for (const request of ['POST /v1/sessions', 'POST /v1/locks/l', 'POST /v1/jobs/q/work', 'DELETE /v1/locks/l'])
-    await refuses(pending, request)
-  await refuses(pending, 'POST /v1/jobs/q', '1\n2', linesType)
-  assert.equal(kit.lastIndex, lastIndex)
-})
-
-test('transactions enter the log in the short form only from version 8 on, and never with an ordinary key', async (t) => {
-  for (const [version, expected] of [
-    [7, [false, false, false]],
-    [8, [true, true, false]],
-  ] as const) {
-    const { ok, kit } = await startStoreApi(t, { version })
-    for (const target of [transact, batch]) {
-      const type = target === batch ? linesType : {}
-      const keys = [{}, numbered(`${kit.lastIndex}.1`), { 'idempotency-key': `k${kit.lastIndex}` }]
-      for (const key of keys) await ok(target, { then: [{ set: 'a', value: 1 }] }, { ...type, ...key })
-      const entries = kit.storage.saves.flatMap(({ entries }) => entries).slice(-3)
-      assert.deepEqual(
-        entries.map(({ payload }) => hasLines(payload)),
-        expected,
-      )
-    }
+test('transactions enter the log in the short form, but never with an ordinary key', async (t) => {
+  const { ok, kit } = await startStoreApi(t)
+  for (const target of [transact, batch]) {
+    const type = target === batch ? linesType : {}
+    const keys = [{}, numbered(`${kit.lastIndex}.1`), { 'idempotency-key': `k${kit.lastIndex}` }]
+    for (const key of keys) await ok(target, { then: [{ set: 'a', value: 1 }] }, { ...type, ...key })
+    const entries = kit.storage.saves.flatMap(({ entries }) => entries).slice(-3)
+    assert.deepEqual(
+      entries.map(({ payload }) => hasLines(payload)),
+      [true, true, false],
+    )
   }
 })

@@ -7,7 +7,7 @@ import { byPublicName, jobSettingRows, optionRows } from '../../../../src/common
 import { additionOf } from '../../../../src/server/api/store/job-changes.ts'
 import { showOwnSettings } from '../../../../src/server/api/store/job-options.ts'
 import { parseStoreCommand } from '../../../../src/server/store/command.ts'
-import { asKnown, copyTarget, versionOfAdd } from '../../../../src/server/store/commands/add-fields.ts'
+import { asKnown, copyTarget } from '../../../../src/server/store/commands/add-fields.ts'
 import type { AddJob } from '../../../../src/server/store/commands/job-changes.ts'
 import { encodeLines } from '../../../../src/server/store/transaction-lines.ts'
 import { DrivenStore, newest } from '../../../tools/store/driven-store.ts'
@@ -27,7 +27,6 @@ for (const row of optionRows) {
       op: 'transactions',
       list,
     })
-    assert.equal(versionOfAdd(add), row.since)
     for (let version: number = since.jobs; version <= newestVersion; version++)
       assert.equal(JSON.stringify(asKnown(add, version)).includes(`"${row.name}"`), version >= row.since)
   })

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { pino } from 'pino'
 import { until } from '../../../../../scripts/harness/until.ts'
-import { since } from '../../../../../src/common/cluster-version.ts'
 import type { ActionResponse } from '../../../../../src/server/api/cluster/audit.ts'
 import { linesType, startStoreApi } from '../../../../tools/api/store-api.ts'
 import type { KitSetup } from '../../../../tools/node/node-kit.ts'
@@ -93,18 +92,4 @@ test('an action of an operator leaves a line, unless it is a dry run or is refus
   await withTicks(refuses(/not-found/, 'POST /v1/commands/999/skip'))
   await withTicks(ok('PUT /v1/voters', { maxVoters: 3 }))
   assert.deepEqual(await lines(), ['Limit the voters to 3, null, anonymous, n1, done'])
-})
-
-test('before the record has its cluster version, the node that takes a request prints its line', async (t) => {
-  const { ok, add, refuses, journal, withTicks } = await start(t, { version: since.audit - 1 })
-  await add(1100)
-  await ok('DELETE /v1/jobs/q?state=waiting')
-  for (const _ of [1, 2]) await ok('PUT /v1/schedules/payroll', schedule)
-  await withTicks(ok('PUT /v1/voters', { maxVoters: 3 }))
-  assert.deepEqual(journal, [
-    'Cancel or delete jobs of the queue q (state=waiting): 1100 changed, by anonymous through n1',
-    'Set the schedule payroll, by anonymous through n1',
-    'Limit the voters to 3, by anonymous through n1',
-  ])
-  await refuses(/^503 upgrade-pending/, 'GET /v1/audit')
 })

@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { since } from '../../../../../src/common/cluster-version.ts'
 import { startStoreApi } from '../../../../tools/api/store-api.ts'
 
 const reason = 'The job expired before its first start'
@@ -70,15 +69,9 @@ test('a wrong `expires` or `onFailure` is refused with its cause, and changes no
   assert.equal(kit.lastIndex, lastIndex)
 })
 
-test('a queue takes neither before cluster version 10', async (t) => {
-  const { refuses } = await startStoreApi(t, { version: since.jobExpiry - 1 })
-  for (const settings of [{ expires: '1m' }, { onFailure: { queue: 'dead' } }])
-    await refuses(/^503 upgrade-pending: .*needs cluster version 10/, 'PUT /v1/queues/q', settings)
-})
-
 /** The job `before` fails without `onFailure`, and the job `after` with it. */
-async function withTwoFailures(t: TestContext, version: number) {
-  const { ok, open } = await startStoreApi(t, { version })
+async function withTwoFailures(t: TestContext) {
+  const { ok, open } = await startStoreApi(t)
   const worker = await open()
   await ok(`POST /v1/jobs/q/work?session=${worker.id}`)
   for (const id of ['before', 'after']) {
@@ -90,7 +83,7 @@ async function withTwoFailures(t: TestContext, version: number) {
 }
 
 test('a retry counts the jobs with an `onFailure` job, even when that job and the setting are gone', async (t) => {
-  const ok = await withTwoFailures(t, since.failureMarks)
+  const ok = await withTwoFailures(t)
   await ok('PUT /v1/queues/q', { onFailure: null })
   await ok('DELETE /v1/jobs/dead?state=waiting')
   assert.deepEqual(await ok('DELETE /v1/jobs/dead?state=cancelled'), { count: 1 })
@@ -98,14 +91,9 @@ test('a retry counts the jobs with an `onFailure` job, even when that job and th
 })
 
 test('a retry can leave out those jobs, and still takes one that failed before the setting', async (t) => {
-  const ok = await withTwoFailures(t, since.failureMarks)
+  const ok = await withTwoFailures(t)
   assert.equal((await ok('GET /v1/jobs/q?state=failed&hasFailureJob=true&count=true')).count, 1)
   assert.deepEqual(await ok('POST /v1/jobs/q/retry?hasFailureJob=false'), { count: 1 })
   const { state, hasFailureJob } = await ok('GET /v1/jobs/q/after')
   assert.deepEqual([state, hasFailureJob], ['failed', true])
-})
-
-test('the present setting decides for a failure before cluster version 12', async (t) => {
-  const ok = await withTwoFailures(t, since.failureMarks - 1)
-  assert.deepEqual(await ok('POST /v1/jobs/q/retry'), { count: 2, withFailureJob: 2 })
 })

@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { since } from '../../../../../src/common/cluster-version.ts'
 import { StreamSlots } from '../../../../../src/server/api/http/stream-slots.ts'
 import { filterOf } from '../../../../../src/server/api/jobs/job-filter.ts'
 import { JobSearches } from '../../../../../src/server/api/jobs/job-searches.ts'
@@ -215,16 +214,6 @@ test('a retry of all reaches the jobs after a whole entry of jobs whose unique k
   await add(...numbered(1100, (at) => ({ id: `k${at}`, unique: `u${at}` })))
   assert.equal(jobs()?.byState.failed.size, 1300)
   assert.deepEqual(await ok('POST /v1/jobs/q/retry'), { count: 200, skipped: 1100 })
-})
-
-test('before the upgrade, searches and changes without a filter work, and the others say why not', async (t) => {
-  const { add, finishAll, ok, refuses, ids } = await start(t, { version: since.jobTransactions - 1 })
-  await add({ id: 'a', data: 'x' })
-  await finishAll(() => ({ error: 'no', retryIn: 'never' }))
-  assert.equal(await ids('search=x'), 'a 1')
-  await refuses(/^503 upgrade-pending/, 'POST /v1/jobs/q/retry?search=other')
-  assert.deepEqual(await ok('POST /v1/jobs/q/retry'), { count: 1 })
-  assert.deepEqual(await ok('DELETE /v1/jobs/q?state=waiting'), { count: 1 })
 })
 
 const never = new AbortController().signal

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../../src/common/cluster-version.ts'
+import { floorVersion } from '../../../../../src/common/cluster-version.ts'
 import { jobSettingRows } from '../../../../../src/common/job-options.ts'
 import { startStoreApi } from '../../../../tools/api/store-api.ts'
 import { examples } from '../../../store/jobs/option-examples.ts'
@@ -119,23 +119,7 @@ test('bad input is refused with its cause, and changes nothing', async (t) => {
   assert.equal(kit.lastIndex, lastIndex)
 })
 
-test('until the last member is upgraded, new features wait and the others work', async (t) => {
-  const { ok, refuses } = await startStoreApi(t, { version: since.jobDetails - 1 })
-  await ok('POST /v1/jobs/q?id=a&group=g', '1')
-  await ok('PUT /v1/queues/q', '{"attempts":3}')
-  for (const [request, body] of [
-    ['POST /v1/jobs/q?name=n', '1'],
-    ['POST /v1/jobs/q?keep=0s', '1'],
-    ['POST /v1/jobs/finish', '{"id":"a","token":1,"snooze":"1s"}'],
-    ['PUT /v1/queues/q', '{"fair":true}'],
-    ['PUT /v1/schedules/s', '{"every":"1h","job":{"queue":"q","unique":"u"}}'],
-    ['DELETE /v1/queues/q', undefined],
-    [transact, then({ deleteJob: 'a', queue: 'q' })],
-  ] as const)
-    await refuses(/^503 upgrade-pending: .*needs cluster version 9/, request, body)
-})
-
-for (const version of new Set(jobSettingRows.map((row) => row.since))) {
+for (const version of new Set(jobSettingRows.map((row) => row.since).filter((since) => since > floorVersion))) {
   test(`the settings of a job that came with cluster version ${version} are refused before it`, async (t) => {
     const { refuses } = await startStoreApi(t, { version: version - 1 })
     const pending = new RegExp(`^503 upgrade-pending: .*needs cluster version ${version}`)

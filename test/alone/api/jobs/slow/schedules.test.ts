@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../../src/common/cluster-version.ts'
 import { findProblems } from '../../../../../src/server/node/status/diagnosis.ts'
 import { encodeStoreCommand } from '../../../../../src/server/store/command.ts'
 import { startStoreApi, startTime } from '../../../../tools/api/store-api.ts'
@@ -93,14 +92,10 @@ for (const [what, timing, next, cause] of [
   })
 }
 
-test('a step that begins at a number is accepted only when every leader can read it', async (t) => {
-  const old = await startStoreApi(t, { version: since.cronSteps - 1 })
-  const current = await startStoreApi(t)
-  for (const cron of ['0/15 * * * *', '/15 * * * *', '0 1,12/4 * * *']) {
-    await old.refuses(/^503 upgrade-pending: .*version 9/, 'PUT /v1/schedules/s', { cron, command: 1 })
-    await current.ok('PUT /v1/schedules/s', { cron, command: 1 })
-  }
-  await old.ok('PUT /v1/schedules/s', { cron: '*/15 8-18/2 * * MON-FRI/2', command: 1 })
+test('a step may begin at a number, a star or a range', async (t) => {
+  const { ok } = await startStoreApi(t)
+  for (const cron of ['0/15 * * * *', '/15 * * * *', '0 1,12/4 * * *', '*/15 8-18/2 * * MON-FRI/2'])
+    await ok('PUT /v1/schedules/s', { cron, command: 1 })
 })
 
 test('a paused schedule runs only by hand, raises no problem, and the record shows each change once', async (t) => {
@@ -121,11 +116,4 @@ test('a paused schedule runs only by hand, raises no problem, and the record sho
     (await ok('GET /v1/audit')).actions.map(({ action }: { action: string }) => action),
     ['set-schedule', 'pause-schedule', 'run-schedule', 'resume-schedule'],
   )
-})
-
-test('a pause is refused until every member knows it, and a resume is not', async (t) => {
-  const { ok, refuses } = await startStoreApi(t, { version: since.pausedSchedules - 1 })
-  await ok('PUT /v1/schedules/a', { every: '1h', command: 1 })
-  await refuses(/^503 upgrade-pending: .*cluster version 13/, 'POST /v1/schedules/a/pause')
-  assert.deepEqual(await ok('POST /v1/schedules/a/resume'), { count: 0 })
 })

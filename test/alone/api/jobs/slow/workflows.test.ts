@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { until } from '../../../../../scripts/harness/until.ts'
-import { since } from '../../../../../src/common/cluster-version.ts'
 import { prefixes } from '../../../../../src/common/workflow.ts'
 import { roles } from '../../../../../src/server/config/roles.ts'
 import { openEvents } from '../../../../tools/api/event-source.ts'
@@ -157,17 +156,6 @@ test('wrong waits are refused with the reason, and the job keeps running', async
   for (const [reason, fields] of wrong)
     await refuses(new RegExp(`^400 .*${reason.source}`), 'POST /v1/jobs/finish', finishOf(fields))
   assert.equal((await job()).state, 'running')
-})
-
-test('a cluster of version 9 refuses messages, waits and keepSteps until it is upgraded', async (t) => {
-  const { refuses, finishOf, job } = await running(t, { version: since.workflows - 1 })
-  const pending = / upgrade-pending: /
-  await refuses(pending, `${messages}/paid`)
-  await refuses(pending, transact, { then: [{ sendMessage: 'w', queue: 'q', name: 'paid' }] })
-  await refuses(pending, transact, { then: [{ updateJob: 'w', queue: 'q', data: 2, keepSteps: true }] })
-  await refuses(pending, 'POST /v1/jobs/finish', finishOf({ waits: [paid] }))
-  const { state, data, meta } = await job()
-  assert.deepEqual([state, data, meta], ['running', 1, undefined])
 })
 
 test('new data keeps steps and waits only with keepSteps, and messages always', async (t) => {
@@ -324,27 +312,18 @@ test('a wrong list of messages and a loop of onUnread are refused with the reaso
   })
 })
 
-test('a list of messages and onUnread name the cluster version that they need', async (t) => {
-  const { refuses, finishOf } = await running(t, { version: since.waitForAny - 1 })
-  const pending = / upgrade-pending: This request needs cluster version 11/
-  await refuses(pending, 'POST /v1/jobs/finish', finishOf({ waits: [answer] }))
-  await refuses(pending, 'PUT /v1/queues/q', { onUnread: { queue: 'r' } })
-})
-
-for (const [version, backoff, query, count] of [
-  [since.endingBackoffs, '2h', '', 1],
-  [since.endingBackoffs, '1m', '?search=etimedout', 1],
-  [since.endingBackoffs - 1, '1m', '', 1],
-  [since.endingBackoffs - 1, '2h', '', 0],
+for (const [backoff, query] of [
+  ['2h', ''],
+  ['1m', '?search=etimedout'],
 ] as const) {
-  test(`a retry of many jobs ${count ? 'ends' : 'leaves'} a step's backoff of ${backoff} at version ${version}, and keeps another wait`, async (t) => {
-    const { ok, finish, job } = await running(t, { version })
+  test(`a retry of many jobs ends a step's backoff of ${backoff}, and keeps another wait`, async (t) => {
+    const { ok, finish, job } = await running(t)
     const meta = { 'step#ship': { attempts: 1, error: { message: 'ETIMEDOUT' } } }
     await finish({ waits: [paid, { kind: 'backoff', name: 'ship', for: backoff }], meta })
     assert.deepEqual(await ok('POST /v1/jobs/q/retry?search=other'), { count: 0 })
-    assert.deepEqual(await ok(`POST /v1/jobs/q/retry${query}`), { count })
+    assert.deepEqual(await ok(`POST /v1/jobs/q/retry${query}`), { count: 1 })
     const { waits } = await job()
-    assert.deepEqual([waits.length, waits[0].until], [2 - count, after(hourMs)])
+    assert.deepEqual([waits.length, waits[0].until], [1, after(hourMs)])
   })
 }
 
