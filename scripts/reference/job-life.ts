@@ -3,7 +3,7 @@
 import { type Phase, phases, type TransitionRule, transitions } from '../../src/server/store/jobs/life.ts'
 import { code, page, table } from './markdown.ts'
 
-// The manual describes the present, and `keepId` happens only before cluster version 9.
+// The manual describes the present, and `keepId` happens only when an old log is replayed.
 const rules: readonly (readonly [string, TransitionRule])[] = Object.entries(transitions).filter(
   ([name]) => name !== 'keepId',
 )

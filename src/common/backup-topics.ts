@@ -1,6 +1,5 @@
 // The store keeps only one failure per member, so a failed copy would overwrite a failed backup. To keep both, a report
 // about a copy uses a member name with a suffix, such as "n1/copy". No real node can have such a name.
-// Release 0.10 shows that report as a failed backup of "n1/copy", until it is older than --max-age.
 
 /** `copy`: the copy to another machine has failed. `earlier`: the directory has backups of a lost cluster. */
 export type BackupTopic = 'copy' | 'earlier'

@@ -6,7 +6,7 @@ export const machineLimits = {
   queues: 1000,
   outboxJobs: 100_000,
   outboxBytes: 64 * 1024 * 1024,
-  /** The state in a snapshot. The library of release 0.6 cannot read a longer text. */
+  /** The state in a snapshot. */
   stateBytes: 500_000_000,
   /**
    * Entries of one Map or Set. V8 refuses a new entry somewhere between 2 ** 23 and 2 ** 24 entries, depending on

@@ -22,7 +22,7 @@ export interface MachineReport {
   readonly stateVersion?: number
   /**
    * A snapshot from this index on holds the last upgrade. It is the index of that upgrade, or the position of the
-   * restored snapshot that holds it. Silence proves nothing, because the library of release 0.6 is always silent.
+   * restored snapshot that holds it. Its absence proves nothing.
    */
   readonly upgradedAt?: number
   /** The newest calls that have thrown within a day, oldest first. */

@@ -5,9 +5,7 @@
 // outcome has a number `n`, and a client hands outcomes to the handler in the order of these numbers.
 
 export const prefixes = {
-  /**
-   * Prefix for a step that has succeeded, or a sleep that has ended. Release 0.5 reads each such entry as a success.
-   */
+  /** Prefix for a step that has succeeded, or a sleep that has ended. */
   success: 'step:',
   /** A step that has failed finally. */
   failure: 'step!',
@@ -115,7 +113,7 @@ export function isWorkflowVersion(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 1
 }
 
-/** Builds the record of a sleep that has ended. It includes `until`, from which release 0.5 reads the end. */
+/** Builds the record of a sleep that has ended. It includes `until`, as every stored record of a sleep does. */
 export function sleepRecord(n: number, ms: readonly [startMs: number, endMs: number]): Records['success'] {
   return { n, ms, until: isoTextOf(ms[1]) }
 }

@@ -60,7 +60,7 @@ export async function keepCommands(options: ReplayOptions, keeping: Keeping, rep
   const skippedBefore = new Set(before?.skipped)
   const isLeftOut = ({ index }: Entry) => isSkipped(index) || skippedBefore.has(index)
   // Keep skipped commands for a listener, which may have received one and may report its index as the last applied.
-  // Leave them out for an application with webhooks, because release 0.8 would apply them.
+  // Leave them out for an application with webhooks, which must never get them.
   const isWritten = (command: Entry) => state === null || !isLeftOut(command)
   const found = { kept: 0, first: 0, through: 0, skipped: [] as number[] }
   const held = new Set(store.skips.held.map(({ index }) => index))

@@ -89,8 +89,8 @@ export async function rollBack(held: HeldDirectory): Promise<boolean> {
   const [from, to] = [`${directory}/${marker.from}`, `${directory}/${marker.to}`]
   const wasUndo = marker.from !== newFilesName
   if (marker.areOldFilesOut && !(await disk.list(directory)).includes(restoringName)) {
-    // The replacement is complete except for removing the marker. Do not roll back: release 0.7 ignores `replacing`,
-    // and may have written to the new files.
+    // The replacement is complete except for removing the marker. Do not roll back: release 0.7 ignored `replacing`,
+    // so the new files may hold its writes.
     await finish(held, { isUndone: wasUndo })
     return false
   }
@@ -166,7 +166,7 @@ async function begin(held: HeldDirectory, marker: Marker): Promise<void> {
 async function exchange(held: HeldDirectory, marker: Marker): Promise<void> {
   const { disk, directory } = held
   const [from, to] = [`${directory}/${marker.from}`, `${directory}/${marker.to}`]
-  await keepEarlierReleasesOut(held)
+  await markAsRestoring(held)
   await moveFiles(held, directory, to)
   await writeMarker(held, { ...marker, areOldFilesOut: true })
   await moveFiles(held, from, directory)
@@ -183,10 +183,10 @@ async function finish({ disk, directory }: HeldDirectory, { isUndone }: { readon
 }
 
 /**
- * Writes the `restoring` marker, the only marker that stops release 0.7 from starting. `restoring` must never exist
+ * Writes the `restoring` marker, which tells `rollBack` that the exchange is incomplete. `restoring` must never exist
  * without the `replacing` marker, or a `restore` without `--replace` would delete the node's files.
  */
-function keepEarlierReleasesOut({ disk, directory }: HeldDirectory): Promise<void> {
+function markAsRestoring({ disk, directory }: HeldDirectory): Promise<void> {
   return createDurably(disk, directory, restoringName, () => {})
 }
 

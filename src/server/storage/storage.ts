@@ -581,8 +581,8 @@ export class DurableStorage implements Storage {
   /** Records an orderly stop in the log and in the metafile. Never rejects. */
   async #endRun(): Promise<void> {
     const state = this.#commits.stop()
-    // End the log with an empty batch too. After a downgrade, only that batch shows an earlier release that the entries
-    // before it were durable.
+    // End the log with an empty batch too. It shows that the entries before it were durable, even if the metafile
+    // cannot be written.
     if (this.#lastIndex > 0) await this.#log.mark().catch((error: unknown) => this.#handleWriteError(error))
     if (this.#failure) return
     await this.#metafile.endRun(state, this.#lastWritten).catch((error: unknown) => {

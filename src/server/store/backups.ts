@@ -31,7 +31,7 @@ export const Backups = object({
   maxAgeMs: orNull(integer(1, limits.durationMs)),
   /** The complete regular backups that still exist according to the reports, oldest first. */
   kept: optional(listOf(Kept, maxKept)),
-  /** When each member has last copied its backups elsewhere, oldest first. Release 0.9 reports names instead of ids. */
+  /** When each member has last copied its backups elsewhere, oldest first. Release 0.9 stored names instead of ids. */
   copies: optional(listOf(object({ atMs: unixMs, member: name }), maxMembers)),
 })
 export type Backups = ValueOf<typeof Backups>

@@ -18,7 +18,6 @@ import { limits } from './commands/limits.ts'
 import type { Transaction, TransactionChange } from './commands/transaction.ts'
 import { hasLaterFields } from './commands/transaction.ts'
 
-/** To earlier releases, this is an invalid command. */
 const head = '{"op":"transaction-lines"}'
 const [tab, newline, carriageReturn, openBrace] = [0x09, 0x0a, 0x0d, 0x7b]
 const simpleName = /^[\w ./:@-]+$/
@@ -80,7 +79,7 @@ export function hasLines(payload: Uint8Array): boolean {
   return payload.length === head.length || payload[head.length] === newline
 }
 
-/** Below its cluster version, a form must be as invalid here as it is on a node of an earlier release. */
+/** Below its cluster version, a form is invalid, also when an old log is replayed. */
 export function isKnownAt(payload: Uint8Array, version: number): boolean {
   if (version >= since.unescapedLines || !hasLines(payload)) return true
   const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length)

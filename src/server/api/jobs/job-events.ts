@@ -118,8 +118,8 @@ function eventOfStateChange(old: Job, { state, runs }: Job): ChangeEvent | null 
   if (hasEnded(old)) return 'retried'
   if (state === 'blocked') return 'blocked'
   if (old.state !== 'running') return state === 'waiting' ? 'due' : null
-  // An attempt that still counts has failed. The history cannot tell, because before cluster version 10 a full store
-  // records no failed or released attempt.
+  // An attempt that still counts has failed. The history cannot tell, because a full store may leave the attempt
+  // out of it.
   if (runs.attempts === old.runs.attempts) return 'attempt-failed'
   const last = lastEndOf(runs)
   return last?.token === old.runs.token && last.outcome === 'snoozed' ? 'snoozed' : 'released'

@@ -72,8 +72,7 @@ export async function lockDirectory(
 
 /**
  * Makes each refresh of the lock touch the owner's file first. A cache can hide that another process has replaced the
- * lock. But that process has also removed this file, and a write always reaches the server. It also lets release 0.7
- * see that the owner lives: by default, NFS caches the time of a changing file for 3 s, and of a directory for 30 s.
+ * lock. But that process has also removed this file, and a write always reaches the server.
  */
 function refreshingAlso(claim: Claim) {
   function utimes(lockPath: string, accessed: Date, modified: Date, done: fs.NoParamCallback): void {

@@ -197,8 +197,8 @@ export async function readMetafile(disk: ReadOnlyDisk, directory: string): Promi
 }
 
 /**
- * The metafile's JSON on the disk. Releases before 0.7 write no CommitState, `bootId` or `stop`, but they keep these
- * fields if they find them.
+ * The metafile's JSON on the disk. Releases before 0.7 wrote no CommitState, `bootId` or `stop`, but they kept these
+ * fields if they found them.
  */
 interface Content extends Omit<Identity, 'after'>, HardState, Partial<CommitState> {
   readonly bootId?: string | null
@@ -210,12 +210,12 @@ interface Content extends Omit<Identity, 'after'>, HardState, Partial<CommitStat
   /** The entry after which the cluster's log begins. Missing when release 0.4 wrote the file. */
   readonly after?: EntryId
   readonly run: Run | null
-  /** Whether LEASE_READS was ever on. Release 0.4 needs this field, and wrote no `promisedMs`. */
+  /** Whether LEASE_READS was ever on. Release 0.4 wrote only this, and no `promisedMs`. */
   readonly usedLeases: boolean
   readonly promisedMs?: number | null
 }
 
-/** Encodes the metafile's content as JSON, including the fields that earlier releases need. */
+/** Encodes the metafile's content as JSON. */
 function encode({ identity, hardState, lastAtStop, ...rest }: MetafileContent): Buffer {
   const { currentTerm, votedFor } = hardState
   const stop = rest.run && lastAtStop && { run: rest.run.number, ...lastAtStop }

@@ -7,8 +7,8 @@
 //
 // The first snapshot of a restored or recovered cluster also has `kept` in its head, and ends with the old cluster's
 // commands. With an application state, the head has version 2 and
-// `"later":{"through":57,"version":1,"stateBytes":900}`. Without one, it has version 1 and position 0, which release
-// 0.8 takes for an empty part. A backup of hooks without snapshots has version 2, an empty state, and all commands.
+// `"later":{"through":57,"version":1,"stateBytes":900}`. Without one, it has version 1 and position 0.
+// A backup of hooks without snapshots has version 2, an empty state, and all commands.
 //
 // If the state came with a Content-Encoding, the head names it, as in `"encoding":"gzip"`.
 //

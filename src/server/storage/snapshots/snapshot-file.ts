@@ -21,7 +21,7 @@
 //               28     4  crc32 over the bytes 0 to 28
 //
 //  head     JSON, so that an operator can read it: lastIncluded, timestampMs, clusterTimeMs, configuration, history.
-//           Releases before 0.7 ignore the history, and write none
+//           Releases before 0.7 wrote no history
 //
 //  chunk         0     4  crc32 over the bytes from 4 to the end of the chunk
 //                4     4  bytes of content, at most 256 KiB

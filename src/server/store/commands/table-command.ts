@@ -52,17 +52,14 @@ const laterOps: Partial<Record<TableCommand['op'], number>> = {
   note: since.audit,
 }
 
-/**
- * The cluster version that a command needs. Below that version, every node treats the command as invalid, as earlier
- * releases do.
- */
+/** The cluster version that a command needs. Below that version, every node treats the command as invalid. */
 export function versionOf({ op }: Pick<TableCommand, 'op'>): number {
   return laterOps[op] ?? since.tables
 }
 
 /**
- * Whether the command needs cluster version `since.jobTransactions`. Earlier releases treat such a command as invalid,
- * so every node must do the same below that version.
+ * Whether the command needs cluster version `since.jobTransactions`. In a log of an earlier version,
+ * such a command is invalid on every node.
  */
 export function needsJobTransactions(command: TableCommand): boolean {
   if (command.op === 'remove-jobs') return command.state === 'blocked'

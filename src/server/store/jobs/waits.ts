@@ -39,7 +39,7 @@ export function withWaits(details: Details, { waits = [], nextOutcome = 0 }: Fin
 }
 
 /**
- * Whether the worker has saved this sleep's record itself. A worker of release 0.5 does that, because it knows no open
+ * Whether the worker has saved this sleep's record itself. A worker of release 0.5 did that, because it knew no open
  * waits.
  */
 export function wasSleptByWorker({ kind, name }: Wait, meta: Meta | null): boolean {
