@@ -2,7 +2,7 @@
 // only after its file is verified. A majority must also have confirmed that it holds all acknowledged writes.
 
 import { existsSync } from 'node:fs'
-import type { Backup, BackupReport, Client, Snapshot } from '../../js/client/client.ts'
+import { type Backup, type BackupReport, type Client, SidecarError, type Snapshot } from '../../js/client/client.ts'
 import { hasCode, messageOf } from '../../server/base/errors.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { cliExitCodes } from '../exit-codes.ts'
