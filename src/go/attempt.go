@@ -42,8 +42,7 @@ type attempt struct {
 	job *RawJob
 	// givenData is the data of the job before Around could replace it.
 	givenData []byte
-	// openWaits has the workflow's unfinished waits, such as sleeps. It is nil if the sidecar has sent no list: before
-	// cluster version 10, or for a job that has neither meta nor children.
+	// openWaits has the workflow's unfinished waits, such as sleeps.
 	openWaits []wait
 	// isLast says that this is the job's last attempt. The sidecar says so only for a job with meta.
 	isLast bool
@@ -187,8 +186,6 @@ func (a *attempt) send(result *outcome) (isOver bool) {
 				a.report(err)
 			}
 			return true
-		case isTooNew(err) && result.forOlderCluster != nil:
-			result = result.forOlderCluster
 		case replacement != nil:
 			a.report(err)
 			result = replacement

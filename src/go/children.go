@@ -151,7 +151,7 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 		}
 		jobs = nil
 	}
-	isKnown, isOpen := map[int]bool{}, len(found) < count || hasOpenChild(found)
+	isKnown := map[int]bool{}
 	for _, child := range found {
 		// An existing child beyond the end of this run's list shows that the list has shrunk. For a job begun by
 		// release 0.5, which saved no count of the children, that is the only sign.
@@ -160,9 +160,7 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 		}
 		isKnown[child.Position] = true
 	}
-	// Before cluster version 10, the store does not say when the children have ended.
-	hasEnded := isEndSaved || !isOpen && a.openWaits == nil
-	if !hasEnded {
+	if !isEndSaved {
 		if err := c.admit(step); err != nil {
 			return nil, err
 		}
@@ -178,7 +176,7 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 			return nil, err
 		}
 	}
-	if hasEnded {
+	if isEndSaved {
 		return found, nil
 	}
 	if err := a.addChildren(step, jobs, isKnown, a.all.transactions.traceOf(ctx)); err != nil {

@@ -87,7 +87,7 @@ func (o ProposeOptions) requestOf(client *Client, path string, maxKeyLength int)
 	if err := checkVersion(o.Version); err != nil {
 		r.err = err
 	}
-	// Version 1 is always in force, and an earlier sidecar would refuse the parameter.
+	// Version 1 is always in force.
 	if o.Version > 1 {
 		r.with("version", strconv.Itoa(o.Version))
 	}

@@ -194,9 +194,6 @@ func problemIn(text []byte) *Error {
 	if json.Unmarshal(text, &problem) != nil || problem.Code == "" || problem.Message == "" {
 		return nil
 	}
-	if problem.Reason == "" {
-		problem.Reason, problem.Field = reasonInText(&problem)
-	}
 	return &problem
 }
 

@@ -23,7 +23,7 @@ type Job[Data any] struct {
 	// Token is a fencing token: it grows with every attempt of the job.
 	Token   int64      `json:"token"`
 	Name    string     `json:"name,omitempty"`
-	AddedAt *time.Time `json:"addedAt,omitempty"` // can be nil if the job or the node is of an earlier release
+	AddedAt *time.Time `json:"addedAt,omitempty"` // nil for some jobs that an earlier release has stored
 	// Meta is as it was at the start of this attempt. Do not change it.
 	Meta   map[string]json.RawMessage `json:"meta,omitempty"`
 	Parent *Parent                    `json:"parent,omitempty"`

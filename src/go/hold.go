@@ -29,7 +29,7 @@ type Hold struct {
 func (h Hold) suspension() *outcome {
 	h.Reason = strings.Join(strings.FieldsFunc(cut(h.Reason, maxHoldReasonBytes), unicode.IsControl), " ")
 	plain := &outcome{kind: outcomeSuspended, what: "the hold", write: func(o *object) { o.string("snooze", durationText(holdTime)) }}
-	return &outcome{kind: outcomeSuspended, what: plain.what, forOlderCluster: plain, plain: plain, write: func(o *object) {
+	return &outcome{kind: outcomeSuspended, what: plain.what, plain: plain, write: func(o *object) {
 		plain.write(o)
 		o.value("held", h)
 	}}

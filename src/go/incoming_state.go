@@ -17,10 +17,6 @@ const maxStateInMemoryBytes = 32 << 20
 // receiveState calls use with the state, unless its length is known to be wrong. If that shows only while use reads
 // the state, it gets an error instead of the end.
 func receiveState(r *http.Request, use func(state io.Reader) error) error {
-	// A node of release 0.9 sends no length.
-	if len(r.Header.Values("Raft-Length")) == 0 {
-		return useWhole(r.Body, use)
-	}
 	length, err := strconv.ParseUint(r.Header.Get("Raft-Length"), 10, 53)
 	if err != nil {
 		return refusal(400, "The header raft-length is not a number of bytes")

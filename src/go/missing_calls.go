@@ -75,8 +75,8 @@ func (a *attempt) findMissingCalls() {
 		}
 	}
 	for _, name := range a.pin.Waits {
-		// Skip a wait that the job's version record lists, but that has no record of its own. Before cluster version
-		// 12, a job that starts over loses its waits, but keeps that list.
+		// Skip a wait that the job's version record lists, but that has no record of its own. A job that started over
+		// before cluster version 12 is stored without its waits, but with that list.
 		if a.hasSaved(name) {
 			m.sure[callKey{"wait", name}] = a.pin.Branches[name]
 		}

@@ -52,8 +52,6 @@ type outcome struct {
 	what  string
 	write func(*object)
 
-	// forOlderCluster is the outcome to send instead if the cluster is too old to know this outcome's fields.
-	forOlderCluster *outcome
 	// plain is a simpler outcome that also suspends the job. It is sent if the sidecar refuses this outcome. If plain
 	// is nil, a refusal fails the job.
 	plain *outcome
@@ -134,11 +132,6 @@ func isFinal(err *Error) bool {
 		// maxRun and run again.
 		err.has("too-many-queues", "job-ambiguous", ErrJobNotFound, "job-not-failed", "job-not-waiting") ||
 		err.has("job-running", "job-ended", "unique-in-use"))
-}
-
-// isTooNew says whether the cluster has refused a request because the request needs a newer cluster version.
-func isTooNew(err *Error) bool {
-	return err.has(ErrUpgradePending) || err.has("invalid-command") && err.Reason == "unknown-field"
 }
 
 // replacement is what to send instead of an outcome that the sidecar will never accept. It is nil if nothing is simpler.

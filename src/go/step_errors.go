@@ -276,11 +276,8 @@ func (a *attempt) failureOf(err error) *outcome {
 	if step == "" {
 		return failure
 	}
-	older := *failure
-	failure.step, failure.forOlderCluster = step, &older
+	failure.step = step
 	if failure.failedStep != "" {
-		// On an older cluster, a retry does not delete the saved failures, so this finish deletes them.
-		older.deleteMeta = undoable
 		// Delete the other steps' saved failures too, so that one retry runs all these steps again. The branches of
 		// Together often fail for the same reason.
 		for _, entry := range undoable {

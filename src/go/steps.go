@@ -289,7 +289,7 @@ func (a *attempt) write(what string, body *object) error {
 			// The attempt has lost the job. Abort now, because the session's event about that may come later.
 			a.ctx.abort(passedOnError())
 		case a.ctx.Err() != nil:
-		case err.has(ErrClosed, ErrUpgradePending):
+		case err.has(ErrClosed):
 			return err
 		case isFinal(err) || err.has(ErrJobPassedOn, ErrJobFinished):
 			// Fail the job permanently. Another attempt would repeat the work, and its save would most likely be

@@ -148,7 +148,7 @@ func quoteMessages(names []string) (quoted [][]byte, _ error) {
 }
 
 func suspensionFor(waits []wait, nextOutcome int64, meta map[string]any) *outcome {
-	return &outcome{kind: outcomeSuspended, what: waits[0].what(), forOlderCluster: suspensionForOlderCluster(waits, meta), write: func(o *object) {
+	return &outcome{kind: outcomeSuspended, what: waits[0].what(), write: func(o *object) {
 		texts := make([][]byte, len(waits))
 		for at, one := range waits {
 			var fields object
@@ -165,41 +165,5 @@ func suspensionFor(waits []wait, nextOutcome int64, meta map[string]any) *outcom
 		o.int("nextOutcome", nextOutcome)
 		o.list("waits", texts)
 		writeMeta(o, meta, nil)
-	}}
-}
-
-// suspensionForOlderCluster lets all sleeps last as long as the longest. The next attempt waits for open children.
-func suspensionForOlderCluster(waits []wait, meta map[string]any) *outcome {
-	for _, one := range waits {
-		if one.messages != nil {
-			return &outcome{kind: outcomeFailed, error: "Cannot call WaitForAny before cluster version 11: upgrade all nodes"}
-		}
-	}
-	longest, entries := waits[0], map[string]any{}
-	for name, value := range meta {
-		entries[name] = value
-	}
-	end := &record{}
-	for _, one := range waits {
-		switch one.Kind {
-		case WaitMessage:
-			return &outcome{kind: outcomeFailed, error: "Cannot wait for a message before cluster version 10: upgrade all nodes"}
-		case WaitSleep:
-			entries[successPrefix+one.Name] = end
-		}
-		if longest.Kind == WaitChildren || one.duration > longest.duration {
-			longest = one
-		}
-	}
-	end.Until = timeText(time.Now().Add(longest.duration))
-	return &outcome{kind: outcomeSuspended, what: longest.what(), write: func(o *object) {
-		if longest.Kind == WaitChildren {
-			o.bool("waitForChildren", true)
-			writeMeta(o, meta, nil)
-			return
-		}
-		o.string("snooze", durationText(longest.duration))
-		o.bool("leaveGroup", true)
-		writeMeta(o, entries, nil)
 	}}
 }

@@ -112,7 +112,7 @@ switch ($hook) {
         if ($size !== (int) $_SERVER['CONTENT_LENGTH'])
             respond(500, ['error' => 'cannot save the whole snapshot: is the disk full?']);
         // A proxy can shorten the body, and SQLite takes an empty file for an empty database.
-        $length = (int) ($_SERVER['HTTP_RAFT_LENGTH'] ?? $size);
+        $length = (int) ($_SERVER['HTTP_RAFT_LENGTH'] ?? 0);
         if ($size !== $length) respond(400, ['error' => "$size bytes have arrived, but raft-length is $length"]);
         $snapshot = open_database($path);
         save_position($snapshot, (int) $content);

@@ -106,7 +106,7 @@ class Hooks
   def restore(env, body)
     return too_new if env['HTTP_RAFT_VERSION'].to_i > VERSION
 
-    length = env.fetch('HTTP_RAFT_LENGTH', body.bytesize).to_i # Nodes before 0.10 do not send this header.
+    length = env['HTTP_RAFT_LENGTH'].to_i
     return refuse(400, "the snapshot has #{body.bytesize} bytes instead of #{length}") if body.bytesize != length
 
     @notes, @position = JSON.parse(body, max_nesting: false), Integer(env['HTTP_RAFT_POSITION'])

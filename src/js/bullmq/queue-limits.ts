@@ -3,9 +3,8 @@
 
 import type { QueueResponse } from '../../server/api/jobs/queues.ts'
 import type { Caller, CallOptions } from '../client/calls/caller.ts'
-import { requestOf, retried } from '../client/calls/request.ts'
+import { retried } from '../client/calls/request.ts'
 import { nowMs } from '../client/clock.ts'
-import { failedWith } from '../client/error.ts'
 import { forgetUnused } from './forget-unused.ts'
 import { apiDuration, maxCount, maxDurationMs } from './plan.ts'
 import { warnOfIgnored } from './warnings.ts'
@@ -57,18 +56,10 @@ export class QueueLimits {
       const limits = wasLifted ? JSON.stringify({ attempts: maxCount }) : noLimits
       await this.#caller.write('configure', `PUT ${path}`, options, retried, limits)
     }
-    // A node of release 0.5 does not show this setting.
-    if (settings.wholeJobs === false) await this.#keepJobsWhole(path, options)
+    // BullMQ knows neither an id without its job, nor a job without its data.
+    if (!settings.wholeJobs)
+      await this.#caller.write('configure', `PUT ${path}`, options, retried, '{"wholeJobs":true}')
     if (!this.#checkedMs.has(storeName)) forgetUnused(this.#checkedMs, (atMs) => nowMs() - atMs > unusedAfterMs)
     this.#checkedMs.set(storeName, nowMs())
-  }
-
-  /** BullMQ knows neither an id without its job, nor a job without its data. */
-  async #keepJobsWhole(path: string, options: CallOptions): Promise<void> {
-    const request = requestOf('configure', `PUT ${path}`, options, retried, '{"wholeJobs":true}')
-    await this.#caller.writeRequest(request, { ...options, awaitsUpgrade: false }).catch((error) => {
-      // Jobs must not wait for a rolling upgrade. A later check tries again.
-      if (!failedWith(error, 'upgrade-pending')) throw error
-    })
   }
 }

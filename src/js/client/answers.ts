@@ -69,7 +69,7 @@ export interface Job<Data = unknown> {
   /** A fencing token: it grows with every attempt of the job. */
   readonly token: number
   readonly name?: string
-  /** When the job was added, in ISO 8601. It can be missing if the job or the node is of an earlier release. */
+  /** When the job was added, in ISO 8601. Missing for some jobs that an earlier release has stored. */
   readonly addedAt?: string
   /** As it was at the start of this attempt. It includes `progress`. */
   readonly meta?: Readonly<Record<string, unknown>>

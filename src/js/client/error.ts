@@ -3,7 +3,6 @@
 import type { ProblemResponse } from '../../server/api/http/problem.ts'
 import type { Outcome } from '../../server/base/errors.ts'
 import { shareAcrossCopies } from './across-copies.ts'
-import { reasonInText } from './earlier-errors.ts'
 import type { Json } from './exact-json.ts'
 
 /**
@@ -329,7 +328,7 @@ export function errorOf(
   const { outcome = null, index, term, firstIndex, modifiedIndex = null } = problem
   if (code === undefined) return malformed(detail, status, proposes)
   const committed = index === undefined || term === undefined ? null : { index, term }
-  const { reason = null, field = null } = problem.reason === undefined ? reasonInText(code, detail) : problem
+  const { reason = null, field = null } = problem
   const details = { code, outcome, status, committed, retryAfterMs, reason, field }
   if (code === 'compacted' && firstIndex !== undefined) return new CompactedError(detail, firstIndex, details)
   if (code === 'condition-failed') return new ConditionFailedError(detail, modifiedIndex, details)

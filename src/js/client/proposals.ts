@@ -122,7 +122,7 @@ function versionOf(name: string, options: ProposeOptions | undefined): number {
   )
 }
 
-/** Leaves out version 1. It is always in force, and a sidecar of release 0.5 would refuse the parameter. */
+/** Leaves out version 1, which is always in force. */
 function toSend(options: ProposeOptions | undefined): ProposeOptions {
   const { version = 1, ...others } = options ?? {}
   return version === 1 ? others : { ...others, version }

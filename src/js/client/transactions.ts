@@ -60,11 +60,6 @@ export class Transactions {
     return this.gather(line, options, this.#alone(line, options), true)
   }
 
-  /** Like `sendForAttempt`, but `upgrade-pending` rejects at once, because a finish may have an earlier form. */
-  sendFinish(line: string): Promise<TransactionResponse> {
-    return this.gather(line, undefined, this.#alone(line, undefined, false), true)
-  }
-
   /**
    * For a short form that has a route of its own. Resolves with the answer of that route, or with that of the
    * transaction.
@@ -80,11 +75,11 @@ export class Transactions {
       : (alone({}) as Promise<Answer>)
   }
 
-  #alone(line: string, options: TransactionOptions | undefined, awaitsUpgrade = true): Alone {
+  #alone(line: string, options: TransactionOptions | undefined): Alone {
     return async (left) => {
       const own = { ...options, ...left }
       const request = requestOf('transaction', 'POST /v1/transactions', own, places, line)
-      return await this.#caller.writeRequest(request, awaitsUpgrade ? own : { ...own, awaitsUpgrade })
+      return await this.#caller.writeRequest(request, own)
     }
   }
 

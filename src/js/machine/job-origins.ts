@@ -11,7 +11,7 @@ type Origin = readonly [index: number, jobs: number]
 
 /** The value of the key. */
 export interface TracedMark extends Mark {
-  /** Oldest first, without a gap, up to the mark. The library of release 0.6 writes none. */
+  /** Oldest first, without a gap, up to the mark. A mark that release 0.6 has stored has none. */
   readonly origins?: readonly Origin[]
 }
 

@@ -15,10 +15,7 @@ export interface Declaration {
   readonly upgrades?: readonly number[]
 }
 
-/**
- * Declares that commands are atomic from now on. The library of release 0.6 would ignore a new field, and compute
- * another state. It stops at this name instead, because it lacks such a command.
- */
+/** Declares that commands are atomic from now on. Logs store this text, so it must not change. */
 export const atomicMark = '(atomic: true, from raft-sidecar 0.7)'
 
 export type LogCommand =
@@ -31,7 +28,7 @@ export type LogCommand =
   | { readonly machine: 'moving'; readonly queue: string; readonly id: string }
   /** The jobs of this outbox before the mark are in their queue. It needs the id of the newest `moving`. */
   | { readonly machine: 'moved'; readonly queue: string; readonly id: string; readonly mark: Mark }
-  /** It frees the empty outboxes. The library of release 0.7 does not know it. */
+  /** It frees the empty outboxes. */
   | { readonly machine: 'free-outboxes' }
 
 export interface LogResult {

@@ -1,7 +1,5 @@
-// Frees the empty outboxes of a machine that has many, and deletes the keys with their marks. Most machines never have
-// that many, so their logs and snapshots stay readable for the library of release 0.7.
+// Frees the empty outboxes of a machine that has many, and deletes the keys with their marks.
 
-import { since } from '../../common/cluster-version.ts'
 import { machineLimits } from '../../common/machine-limits.ts'
 import { nowMs } from '../client/clock.ts'
 import { Chore, idle } from './chore.ts'
@@ -44,21 +42,11 @@ export class OutboxSweeper {
     this.#pausedUntilMs = nowMs() + askAgainMs
     await catchUp()
     const hasEmpty = [...(replica.contents?.outboxes.values() ?? [])].some(({ jobs }) => jobs.length === 0)
-    if (!this.#hasMany || !hasEmpty || !(await this.#canAllFree())) return 0
+    if (!this.#hasMany || !hasEmpty) return 0
     await client.propose({ machine: 'free-outboxes' } satisfies LogCommand)
     if (!this.#hasMany) this.#pausedUntilMs = nowMs() + pauseAfterSweepMs
     await this.#deleteMarks()
     return 0
-  }
-
-  /** An earlier library would keep its outboxes, and so differ. It reports no usage. */
-  async #canAllFree(): Promise<boolean> {
-    const { clusterVersion, members } = await this.#parts.client.status()
-    const reports = members.filter(({ lostSince }) => !lostSince).map(({ report }) => report)
-    return (
-      clusterVersion >= since.freedOutboxes &&
-      reports.every((report) => report !== null && (!report.instance || report.instance.usage !== undefined))
-    )
   }
 
   /**

@@ -111,7 +111,7 @@ export class Running {
       apply: (command, meta) => this.#apply(command, meta),
       snapshot: () => exported.snapshot(this.#failures.save()),
       [beginDigestKey]: (timing) => exported.beginDigest(timing),
-      // A node before release 0.10 holds back commands until it has the digest, so there is no time to lose.
+      // Only a request without raft-timeout-ms gets here. Commands wait for this digest, so there is no time to lose.
       digest: async () => (await exported.beginDigest({ timeoutMs: 0 }))() as Promise<string>,
       restore: async (snapshot, position) => {
         const bytes = await snapshot.bytes()

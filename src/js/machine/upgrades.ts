@@ -111,7 +111,7 @@ function runUpgrades(
   return hash
 }
 
-/** The library of release 0.6 has not listed its upgrades. */
+/** A declaration that release 0.6 has stored lists no upgrades. */
 function refuseMissingUpgrade({ rules, contents, declared: { version, upgrades } }: Upgrading): void {
   if (!Array.isArray(upgrades)) return
   const isDue = (each: number) => Number.isInteger(each) && each > contents.version && each <= version

@@ -6,7 +6,6 @@ import copy
 from typing import Any
 
 from ._answers import Answer
-from ._earlier_errors import reason_in_text
 from ._values import Duration
 
 
@@ -106,7 +105,7 @@ def error_of(problem: dict[str, Any], status: int) -> SidecarError:
     code = problem.get("code", "malformed-answer")
     message = problem.get("detail", f"The sidecar answered with {status}")
     error = _CLASSES.get(code, SidecarError)(message, code, problem.get("outcome"), problem.get("status", status))
-    error.details = problem if "reason" in problem else {**problem, **reason_in_text(code, message)}
+    error.details = problem
     return error
 
 

@@ -108,7 +108,7 @@ async function addPart(queue: SidecarQueue, nodes: readonly Node[], flow: Partia
     return planned
   })
   flow?.notePart(results)
-  // Before cluster version 10, a crowded store keeps the ids of deleted jobs. Such a child was not added.
+  // A queue may hold ids of deleted jobs that it has kept before `wholeJobs` was set. Such a child was not added.
   for (const node of part.created.filter((each) => results[part.positionOf(each)]?.existed)) {
     const plan: Plan = { if: [], changes: [] }
     if (node.parent !== undefined) planSignal(node.parent, keyOf(node), plan)

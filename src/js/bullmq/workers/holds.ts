@@ -1,5 +1,5 @@
 // The attempts that the session of this process holds. BullMQ's locks are renewed only here: the cluster knows the
-// session, and how long its locks last (take-lock.ts). A processor's signal aborts before its job can start elsewhere.
+// session, and how long its locks last (takes.ts). A processor's signal aborts before its job can start elsewhere.
 //
 // BullMQ sometimes abandons a job, and counts on its lock to expire. So a job is given back when two checks in a row
 // find its lock expired. A blocked event loop keeps its job: the overdue renewal runs before the second check.

@@ -4,18 +4,16 @@
 //
 // Idle workers share one waiting take. A job that no answer claims goes to one of them, or back to its queue.
 
-import type { Caller } from '../../client/calls/caller.ts'
 import { type Deferred, deferred } from '../../client/calls/waiting.ts'
 import { afterTurn, type Cancel, inBackgroundAfter, nowMs } from '../../client/clock.ts'
 import { failedWith } from '../../client/error.ts'
 import type { Session } from '../../client/session/session.ts'
 import type { Transactions } from '../../client/transactions.ts'
-import type { ApiFields, PlanResult } from '../plan.ts'
+import { patiently } from '../options.ts'
+import { type ApiFields, apiDuration, type PlanAnswer, type PlanResult, transactionJson } from '../plan.ts'
 import type { Holds, TakenJob } from './holds.ts'
-import { TakeLock } from './take-lock.ts'
 
 interface Parts {
-  readonly caller: Caller
   readonly session: Session
   readonly transactions: Transactions
   readonly holds: Holds
@@ -38,12 +36,16 @@ const renewWaitingAfterMs = 14_000
 const lateAfterMs = 1000
 
 export class ManualTakes {
-  readonly lock: TakeLock
-  /** The workers that have not closed. A paused one counts, because `lock` holds its duration. */
+  /** The workers that have not closed. A paused one counts, because `#lockMs` holds its duration. */
   openWorkers = 0
   readonly #stopListening: () => void
   readonly #parts: Parts
   readonly #storeName: string
+  /**
+   * The `lockDuration` that each take names. The cluster keeps a job from starting elsewhere for that time, after it has
+   * taken the job from a process that may still run it.
+   */
+  #lockMs = 0
   /** In the order of sending, each with its number. */
   readonly #open = new Map<Take, number>()
   #sent = 0
@@ -64,15 +66,11 @@ export class ManualTakes {
   constructor(parts: Parts, storeName: string) {
     this.#parts = parts
     this.#storeName = storeName
-    this.lock = new TakeLock(parts, () => this.#tryLockAgain())
     this.#stopListening = parts.session.listen({
       cancelled: ({ queue }) => {
         if (queue === storeName) this.#renewWaiting()
       },
-      synced: () => {
-        this.#renewWaiting()
-        this.#tryLockAgain()
-      },
+      synced: () => this.#renewWaiting(),
       ended: () => {
         for (const { resolve } of this.#expected.splice(0)) resolve(null)
         this.#isWorker = false
@@ -97,7 +95,8 @@ export class ManualTakes {
 
   /** Call `end` for each take, whatever becomes of it. */
   begin(session: string, fields?: ApiFields): Take {
-    const take = { change: { takeJobs: this.#storeName, session, count: 1, lock: this.lock.field, ...fields }, session }
+    const lock = apiDuration(this.#lockMs)
+    const take = { change: { takeJobs: this.#storeName, session, count: 1, lock, ...fields }, session }
     this.#open.set(take, ++this.#sent)
     if (take.change.count > 0) this.#isWorker = true
     return take
@@ -119,7 +118,7 @@ export class ManualTakes {
     let result: PlanResult | undefined
     try {
       await this.#parts.endOfTurn()
-      result = (await this.lock.send(changes)).results.at(-1)
+      result = (await this.#send(changes)).results.at(-1)
     } catch (error) {
       this.end(take)
       if (failedWith(error, 'session-ended')) return [[], undefined]
@@ -128,10 +127,21 @@ export class ManualTakes {
     return [(await Promise.all(this.end(take, result))).filter((hold) => hold !== null), result]
   }
 
+  /** Makes later takes name a lock of at least this duration. Returns whether the lock has become longer. */
+  raiseLock(durationMs: number): boolean {
+    if (!(durationMs > this.#lockMs)) return false
+    this.#lockMs = durationMs
+    return true
+  }
+
   /** Resolves when the cluster knows that a running job has a longer lock than its worker. */
   async extendLock(durationMs: number): Promise<void> {
     const session = this.#parts.session.currentId
-    if (session !== undefined && this.lock.raise(durationMs)) await this.#sendLock(session)
+    if (session === undefined || !this.raiseLock(durationMs)) return
+    await this.take(session, { count: 0, ...(this.#isWorker && { wait: true }) })
+    // That has withdrawn the take that waits.
+    this.#waitingSinceMs = null
+    this.#adjust()
   }
 
   arrive(hold: TakenJob): void {
@@ -175,19 +185,8 @@ export class ManualTakes {
     else idler.resolve(hold)
   }
 
-  /** A busy worker sends no take of its own, so its jobs would have no lock after an upgrade of the cluster. */
-  #tryLockAgain(): void {
-    const { session, holds } = this.#parts
-    const isInUse = this.#workers.size > 0 || holds.lockedForMs > 0
-    // After an error, the next take tries again.
-    if (this.lock.isDue && isInUse && session.currentId !== undefined) this.#sendLock(session.currentId).catch(() => {})
-  }
-
-  async #sendLock(session: string): Promise<void> {
-    await this.take(session, { count: 0, ...(this.#isWorker && { wait: true }) })
-    // That has withdrawn the take that waits.
-    this.#waitingSinceMs = null
-    this.#adjust()
+  #send(changes: ApiFields[]): Promise<PlanAnswer> {
+    return this.#parts.transactions.send(transactionJson({ changes }), patiently)
   }
 
   #removeIdler(idler: Idler): void {

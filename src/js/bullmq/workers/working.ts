@@ -64,7 +64,7 @@ class Fetcher {
     this.#slots = Math.ceil(queue.options.concurrency ?? 1)
     const takes = queue.connection.takesOf(queue.storeName)
     takes.openWorkers++
-    takes.lock.raise(lockDurationOf(queue))
+    takes.raiseLock(lockDurationOf(queue))
     session.enter()
     queue.atClose.push(async () => {
       await this.interrupt()

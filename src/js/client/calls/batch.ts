@@ -121,10 +121,8 @@ export function writeTogether(
       const headers = { 'content-type': 'application/x-ndjson', 'idempotency-key': key }
       const request = { method, path, query, headers, body, node }
       const answered = (at: number, answer: unknown) => settle(calls[at] as Call, answer)
-      // Whether a call that was refused in the batch may succeed in its own request. The sidecar may have room for
-      // fewer commands, or a job's outcome may have another form for an older cluster.
-      const mayPassAlone = ({ status, code }: SidecarError) =>
-        status === 429 || (code === 'upgrade-pending' && calls.some(({ isOfAttempt }) => isOfAttempt))
+      // A call that was refused in the batch may succeed in its own request, if the sidecar has room for fewer commands.
+      const mayPassAlone = ({ status }: SidecarError) => status === 429
       const { errors } = await sendBatch(caller, request, calls.length, { timeoutMs }, answered, mayPassAlone)
       return [...errors].flatMap(([at, error]) => {
         if (error.outcome === 'not_applied' && (mayPassAlone(error) || mayBeAboutAnotherLine(error)))

@@ -18,7 +18,7 @@ const maxBodyLength = 512 * 1024
 /** A session waits this long for a channel, because it cannot move to one later. */
 const sessionPatienceMs = 1000
 const upgradeTimeoutMs = 15_000
-/** The node may be upgraded, or the proxy removed. */
+/** A proxy that has refused the channel may be removed. */
 const askAgainMs = 60_000
 
 export class Upgrade {

@@ -6,7 +6,7 @@ import { type FileHandle, open, unlink } from 'node:fs/promises'
 import type { IncomingMessage } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { bodyConsumed, openHookBody } from './hook-body.ts'
+import { openHookBody } from './hook-body.ts'
 import { Refusal } from './reply.ts'
 
 type Parts = AsyncIterable<Uint8Array>
@@ -18,11 +18,6 @@ const maxMemoryBytes = 32 * 1024 * 1024
 export async function receiveState(request: IncomingMessage, use: (parts: Parts) => unknown): Promise<unknown> {
   const text = request.headers['raft-length']
   const body = openHookBody(request)
-  // A node of release 0.9 sends no length.
-  if (text === undefined) {
-    if (body === null) throw bodyConsumed('the snapshot in the request is gone')
-    return await use(body)
-  }
   if (typeof text !== 'string' || !/^[0-9]{1,15}$/.test(text))
     throw new Refusal(400, 'The header raft-length is not a number of bytes')
   const sizeBytes = Number(text)

@@ -49,7 +49,7 @@ export function capabilitiesOf({ version, deterministic = true, digest }: Capabi
   return { version, deterministic, digest: digest === undefined ? undefined : true }
 }
 
-/** An empty report is left out, because a node of release 0.6 warns of a field that it does not know. */
+/** An empty report is left out. */
 export function addReport(machine: Capabilities, report: MachineReport = {}): object {
   return Object.keys(report).length === 0 ? machine : { ...machine, report }
 }

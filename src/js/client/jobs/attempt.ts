@@ -16,7 +16,6 @@ import {
   FinishChanges,
   failureOf,
   finishJson,
-  forOlderCluster,
   isFinal,
   type JobToken,
   type RunResult,
@@ -246,7 +245,7 @@ export class RunningAttempt implements JobContext {
     let lacksRoom = false
     while (this.state === 'finishing') {
       try {
-        await transactions.sendFinish(this.#transactionOf(outcome))
+        await transactions.sendForAttempt(this.#transactionOf(outcome))
         return this.#accepted(outcome, report)
       } catch (error) {
         if (outcome.kind === 'done' && this.#mayBeAboutOtherJob(error)) {
@@ -261,12 +260,6 @@ export class RunningAttempt implements JobContext {
           if (failedWith(error, 'job-passed-on') && outcome.kind !== 'released' && !lacksRoom) report(error, this.job)
           this.state = 'over'
           return
-        }
-        const earlierForm = forOlderCluster(outcome, error)
-        if (earlierForm !== null) {
-          if (earlierForm.kind !== outcome.kind) report(error, this.job)
-          outcome = earlierForm
-          continue
         }
         const replacement = isFinal(error) ? replacementOf(outcome, error) : null
         if (replacement !== null) {

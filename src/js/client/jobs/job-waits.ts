@@ -39,7 +39,7 @@ interface Stream {
 const maxPerRequest = 1000
 /** A caller that waits for one job after the other keeps its connection. */
 const idleMs = 1000
-/** A proxy or a node that has refused the stream may take it later. */
+/** A proxy that has refused the stream may take it later. */
 const tryAgainMs = 60_000
 
 export class JobWaits {

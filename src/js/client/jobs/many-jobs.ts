@@ -40,7 +40,7 @@ export interface JobFilter {
   readonly waitsForMessage?: boolean
   /**
    * Whether the job has failed, and `onFailure` has added a job for it. Jobs added for its children do not count. For a
-   * failure before release 0.8, the present setting decides.
+   * failure that was stored before release 0.8, the present setting decides.
    */
   readonly hasFailureJob?: boolean
   /**

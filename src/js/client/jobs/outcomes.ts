@@ -1,10 +1,9 @@
 // The outcomes that an attempt sends to the cluster, and the simpler outcomes to send if the sidecar refuses one.
 
-import { prefixes } from '../../../common/workflow.ts'
 import type { Job } from '../answers.ts'
 import { jsonOf } from '../calls/request.ts'
 import { changeOf, durationText, type TransactionChange } from '../changes.ts'
-import { failedWith, JobError, SidecarError } from '../error.ts'
+import { JobError, SidecarError } from '../error.ts'
 import type { Json } from '../exact-json.ts'
 import { type ErrorText, errorTextOf, maxErrorLength } from './error-text.ts'
 import { currentTrace, type Trace } from './trace.ts'
@@ -30,12 +29,7 @@ export interface Suspension {
   readonly kind: 'suspended'
   readonly what: string
   readonly fields: object
-  /** Returns the outcome to send instead if the cluster is too old to know `fields`. */
-  readonly forOlderCluster?: () => Suspension | FailedOutcome
-  /**
-   * A simpler outcome to send if the sidecar refuses `fields` for a reason other than its version. Without `plain`, the
-   * job fails.
-   */
+  /** A simpler outcome to send if the sidecar refuses `fields`. Without `plain`, the job fails. */
   readonly plain?: Suspension
 }
 
@@ -123,18 +117,6 @@ function retryInOf(error: unknown): string | undefined {
 /** Whether no repeat can change this refusal. The status 413 is checked too, because it may come from a proxy. */
 export function isFinal(error: unknown): error is SidecarError {
   return error instanceof SidecarError && (finalCodes.has(error.code) || error.status === 413)
-}
-
-/** The outcome in the form of an earlier release, if the refusal shows that the cluster needs it. Otherwise null. */
-export function forOlderCluster(outcome: RunResult, refusal: unknown): RunResult | null {
-  const isUnknown = failedWith(refusal, 'invalid-command') && (refusal as SidecarError).reason === 'unknown-field'
-  if (!isUnknown && !failedWith(refusal, 'upgrade-pending')) return null
-  if (outcome.kind === 'suspended') return outcome.forOlderCluster?.() ?? null
-  if (outcome.kind !== 'failed' || outcome.step === undefined) return null
-  const { failedStep, undone = [] } = outcome
-  // An older cluster does not delete the step's saved failure on a retry, so the finish must delete it.
-  const all = failedStep === undefined ? undone : [...undone, prefixes.failure + failedStep]
-  return { ...outcome, step: undefined, undone: all }
 }
 
 /** What to send instead of an outcome that the sidecar will never accept. Null when nothing simpler exists. */

@@ -8,8 +8,8 @@ import type { SessionEvents } from '../../../server/api/sessions/session-stream.
 import type { Send } from '../calls/send.ts'
 import { hostOffsetMs, nowMs } from '../clock.ts'
 
-/** The fields of the first event of a session's stream. Older sidecars send only `nowMs`. */
-type Greeting = Pick<SessionEvents['session'], 'nowMs'> & Partial<SessionEvents['session']>
+/** The fields of the first event of a session's stream. */
+type Greeting = SessionEvents['session']
 
 /** The facts about a session's connection that show whether a proxy lies between the client and the sidecar. */
 export interface StreamConnection {
@@ -39,7 +39,7 @@ export function connectionOf({ headers, body }: Awaited<ReturnType<Send>>): Stre
  */
 export function isDirect(greeting: Greeting, { namesProxy, port }: StreamConnection, askedMs: number): boolean {
   const { clientPort, host } = greeting
-  if (namesProxy || (port !== undefined && clientPort !== undefined && port !== clientPort)) return false
+  if (namesProxy || (port !== undefined && port !== clientPort)) return false
   return hostOffsetMs() === null ? host === hostname() : sentByMachineClock(greeting, askedMs) !== null
 }
 
@@ -65,7 +65,6 @@ function sentByMachineClock(greeting: Greeting, askedMs: number): number | null 
  * request, would shorten every lock by the time that the stream took to open.
  */
 function sentByWallClock({ unixMs }: Greeting, askedMs: number): number | null {
-  if (unixMs === undefined) return null
   const readMs = nowMs()
   // Add 1 ms to the event's age, because both wall-clock readings are rounded down. The estimate must not be too late.
   const sentMs = readMs - (Date.now() - unixMs + 1)

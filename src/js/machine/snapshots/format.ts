@@ -7,12 +7,11 @@
 //   ["state",{"seats":{"$map":[]}}]                                the user's state; see state-writer.ts
 //
 // Before the first command, the snapshot is only {"machine":1}. Digests hash the same text, so it must not change.
-// An atomic machine has format 2, which the library of release 0.6 refuses. Its timers may end with the queue for which
-// they wait. A machine that has freed outboxes has format 3, which release 0.7 refuses. Its first line has two more
-// fields.
+// An atomic machine has format 2. Its timers may end with the queue for which they wait. A machine that has freed
+// outboxes has format 3. Its first line has two more fields.
 //
-// The first line may also have `errors`, which earlier releases ignore. They can differ between instances, so they are
-// not part of the contents or of a digest.
+// The first line may also have `errors`. They can differ between instances, so they are not part of the contents or of
+// a digest.
 
 import { type MachineUsage, machineLimits } from '../../../common/machine-limits.ts'
 import { type Contents, newContents } from '../contents.ts'

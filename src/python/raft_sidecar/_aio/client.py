@@ -405,6 +405,6 @@ class AsyncSidecar:
 
 
 def _version_to_send(version: int | None) -> int | None:
-    """Returns None for version 1, which is always in force. An earlier sidecar would refuse the parameter."""
+    """Returns None for version 1, which is always in force."""
     require_version(version)
     return None if version is None or version == 1 else int(version)

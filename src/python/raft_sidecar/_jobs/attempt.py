@@ -29,7 +29,6 @@ from .outcomes import (
     failure_of,
     is_caused_by_exit,
     is_final,
-    is_too_new,
     kept_because,
     released,
     replacement_of,
@@ -240,8 +239,6 @@ class Attempt:
                 if error.code == "job-passed-on" and outcome.kind != "released" and not lacks_room:
                     self.report(error)
                 self.state = "over"
-            elif is_too_new(error) and outcome.for_older_cluster is not None:
-                outcome = outcome.for_older_cluster
             elif is_final(error) and (replacement := replacement_of(outcome, error)) is not None:
                 self.report(error)
                 outcome = replacement

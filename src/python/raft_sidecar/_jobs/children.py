@@ -93,13 +93,13 @@ async def _require_running(writes: Writes, step: str) -> None:
 
 async def complete(
     writes: Writes, step: str, adds: list[dict[str, Any]], found: list[dict[str, Any]], unsaved_list: Record | None
-) -> list[dict[str, Any]] | None:
-    """Adds the missing children. Returns all children if they have ended, and the store is too old to report that."""
+) -> None:
+    """Saves the summary of the list if it is new, and adds the missing children."""
     what = f'the children "{step}"'
     if unsaved_list is not None:
         await writes.write(what, writes.meta_line(CHILD_LIST + step, {"ms": [now_ms()], **unsaved_list}))
     if len(found) >= len(adds):
-        return None if "waits" in writes.job or any(map(_is_open, found)) else found
+        return
     lines = [
         f'{{"if":[{dumps(writes.running)}],"then":[{",".join(part)}]}}' for part in parts_of(_missing(adds, found))
     ]
@@ -110,7 +110,6 @@ async def complete(
         for answer in await asyncio.gather(*parts, return_exceptions=True):
             if isinstance(answer, BaseException):
                 raise answer
-    return None
 
 
 def _missing(adds: list[dict[str, Any]], found: list[dict[str, Any]]) -> list[tuple[str, None]]:

@@ -26,7 +26,7 @@ class BaseJob(Generic[Data]):
         self.name: str | None = job.get("name")
         self.group: str | None = job.get("group")
         self.added_at: str | None = job.get("addedAt")
-        """In ISO 8601. It can be None if the job or the node is of an earlier release."""
+        """In ISO 8601. None for some jobs that an earlier release has stored."""
         self.data: Data = job.get("data", None)
         self.meta: dict[str, Any] = job.get("meta", {})
         self.parent: Answer | None = Answer(job["parent"]) if "parent" in job else None

@@ -40,8 +40,8 @@ class MissingCalls:
         for field in ("waits", "threadedWaits"):
             waits = (pin or {}).get(field)
             for name in waits if isinstance(waits, list) else ():
-                # Ignore a listed wait that the job no longer has. Before cluster version 12, a job that starts over
-                # loses its waits, but its version record (pin) still lists them.
+                # Ignore a listed wait that the job no longer has. A job that started over before cluster version 12 is
+                # stored without its waits, but its version record (pin) still lists them.
                 if isinstance(name, str) and has_saved(attempt.job, name):
                     ends = (saved.get(prefix, name) for prefix in (records.SUCCESS, records.WAIT_END, records.ANY_END))
                     self._missing["wait", name] = max(number_of(end or {}) for end in ends)

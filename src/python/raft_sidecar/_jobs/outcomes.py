@@ -55,8 +55,8 @@ class Outcome:
     """The fields of the `finishJob` change, such as `error` or `snooze`."""
     line: str = ""
     """For `done`: the whole transaction as JSON, made at once, so that mutating the result later has no effect."""
-    for_older_cluster: Outcome | None = None
-    """What to send instead to a cluster that does not know these fields."""
+    plain: Outcome | None = None
+    """A simpler suspension to send if the sidecar refuses these fields. Without it, the job fails."""
 
 
 def released() -> Outcome:
@@ -146,12 +146,6 @@ def is_final(error: SidecarError) -> bool:
     return error.code in _FINAL_CODES or error.status == 413
 
 
-def is_too_new(error: SidecarError) -> bool:
-    """Whether the cluster has refused a field because it is of a later version."""
-    is_unknown = error.details.get("reason") == "unknown-field"
-    return error.code == "upgrade-pending" or (error.code == "invalid-command" and is_unknown)
-
-
 def replacement_of(outcome: Outcome, refusal: SidecarError) -> Outcome | None:
     """What to send instead of an outcome that the sidecar will never accept. None when nothing simpler exists."""
     fields = dict(outcome.fields)
@@ -159,10 +153,8 @@ def replacement_of(outcome: Outcome, refusal: SidecarError) -> Outcome | None:
         return None
     if outcome.kind == "done":
         return unstorable(f"the sidecar refused its outcome (change 1 is the result): {refusal}")
-    if "held" in fields:
-        return outcome.for_older_cluster
     if outcome.kind == "suspended":
-        return for_good(f"The sidecar refused the wait: {refusal}")
+        return outcome.plain or for_good(f"The sidecar refused the wait: {refusal}")
     if "retryIn" in fields and refusal.details.get("field") == "retryIn":
         note = f"\nThe pause that the handler asked for was ignored: {refusal}"[: MAX_ERROR_LENGTH // 2]
         fields["error"] = fields["error"][: MAX_ERROR_LENGTH - len(note)] + note

@@ -46,8 +46,8 @@ class Pin:
         """Adds the pin, the record of the job's version, to the suspension, so that it needs no write of its own."""
         waits = [] if self._branches.has_cancelled_call else list(self.sure_waits)
         threaded = {"threadedWaits": list(self.threaded_waits)} if self.threaded_waits else {}
-        for one in (suspension, suspension.for_older_cluster) if self._is_wanted else ():
-            if one is not None and one.kind == "suspended":
+        for one in (suspension, suspension.plain) if self._is_wanted else ():
+            if one is not None:
                 one.fields.setdefault("meta", {})[PIN] = {"version": self._attempt.version, "waits": waits, **threaded}
         return suspension
 

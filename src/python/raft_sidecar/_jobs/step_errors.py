@@ -190,11 +190,7 @@ class StepErrors:
                 reason = "another branch has failed in a way that no retry undoes"
             note = f'\nA retry does not run the step "{step}" again, because {reason}.'
             fields["error"] = fields["error"][: MAX_ERROR_LENGTH - len(note)] + note
-        if step is None:
-            return Outcome("failed", fields)
-        # An older cluster does not delete the step's saved failure on a retry, so the finish must delete it.
-        older = {**fields, "deleteMeta": self.handler.undoable_entries()} if repeatable else fields
-        return Outcome("failed", {**fields, "step": step}, for_older_cluster=Outcome("failed", older))
+        return Outcome("failed", fields if step is None else {**fields, "step": step})
 
     def _undoable_origins_of(self, error: BaseException, scope: Scope) -> list[_Origin]:
         """Returns the failed steps behind this error that a retry of the job may run again."""

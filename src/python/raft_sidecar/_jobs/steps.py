@@ -435,8 +435,8 @@ class Steps:
                     own[mark] = True
                 unsaved = own if earlier is None else None
                 adding = children.complete(self._writes, name, adds if len(found) < count else [], found, unsaved)
-                ended = await self._writes.unless_aborted(adding)
-        if ended is None:
+                await self._writes.unless_aborted(adding)
+        if saved is None:
             await self._wait(Wait("children", name))
         try:
             return children.results_of(name, ended)

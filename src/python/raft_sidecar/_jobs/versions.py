@@ -42,4 +42,4 @@ def hold_for(reason: str, **fields: object) -> Outcome:
         "reason": kept.decode("utf-16-le", "ignore"),
         **{name: one for name, one in fields.items() if one},
     }
-    return Outcome("suspended", {**plain.fields, "held": held}, for_older_cluster=plain)
+    return Outcome("suspended", {**plain.fields, "held": held}, plain=plain)

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
 from typing import Any
 
-from .._values import Duration, duration_text, seconds, time_text
+from .._values import Duration, duration_text, seconds
 from .outcomes import Outcome
-from .records import SUCCESS, require_name
+from .records import require_name
 
 MAX_WAITS = 2000
 _MAX_MESSAGES = 100
@@ -45,22 +44,9 @@ def length_of(duration: Duration) -> float:
 
 def suspension_for(waits: list[Wait], next_outcome: int) -> Outcome:
     fields = {"nextOutcome": next_outcome, "waits": [_fields_of(wait) for wait in waits]}
-    return Outcome("suspended", fields, for_older_cluster=_for_older_cluster(waits))
+    return Outcome("suspended", fields)
 
 
 def _fields_of(wait: Wait) -> dict[str, Any]:
     time = {} if wait.kind == "children" else {"for": duration_text(wait.length)}
     return {"kind": wait.kind, "name": wait.name, **time, **({"messages": wait.messages} if wait.messages else {})}
-
-
-def _for_older_cluster(waits: list[Wait]) -> Outcome:
-    """All sleeps last as long as the longest. Children continue meanwhile, and the next attempt waits for them."""
-    if any(wait.messages for wait in waits):
-        return Outcome("failed", {"error": "Cannot call wait_for_any before cluster version 11: upgrade all nodes"})
-    if any(wait.kind == "message" for wait in waits):
-        return Outcome("failed", {"error": "Cannot wait for a message before cluster version 10: upgrade all nodes"})
-    if (longest := max((wait.length for wait in waits if wait.kind != "children"), default=None)) is None:
-        return Outcome("suspended", {"waitForChildren": True})
-    until = time_text(datetime.now(timezone.utc) + timedelta(seconds=longest)).replace("+00:00", "Z")
-    meta = {SUCCESS + wait.name: {"until": until} for wait in waits if wait.kind == "sleep"}
-    return Outcome("suspended", {"snooze": duration_text(longest), "leaveGroup": True, "meta": meta})

@@ -92,7 +92,7 @@ class Writes:
                 answer = await self._attempt.transactions.send(line)
                 return self._passed_on() if answer.get("failed", {}).get("condition") == 0 else None
             except SidecarError as error:
-                if error.code in ("client-closed", "upgrade-pending"):
+                if error.code == "client-closed":
                     raise
                 # Another attempt would repeat the work, and most likely end the same way.
                 if is_final(error) or error.code in ("job-passed-on", "job-finished"):

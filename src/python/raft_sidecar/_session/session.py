@@ -302,7 +302,7 @@ def _is_direct(stream: _Stream, connection: Connection, greeting: dict[str, Any]
         return False
     port = connection.own_port
     # A sidecar whose clock is behind only makes locks end earlier.
-    return bool(greeting.get("clientPort", port) == port and stream.asked_at - 0.5 <= greeting["nowMs"] / 1000 <= now())
+    return bool(greeting["clientPort"] == port and stream.asked_at - 0.5 <= greeting["nowMs"] / 1000 <= now())
 
 
 def _event_of(text: str) -> Any:

@@ -206,13 +206,13 @@ class _BaseHooks:
         if not re.fullmatch("[0-9]{1,10}", version) or not is_version(int(version)):
             raise Refusal(400, "The header raft-version is not a version")
         self._refuse_later("restore a snapshot", int(version))
-        length = request.headers.get("raft-length")  # A node of release 0.9 sends none.
-        if length is not None and not re.fullmatch("[0-9]{1,15}", length):
+        length = request.headers.get("raft-length", "")
+        if not re.fullmatch("[0-9]{1,15}", length):
             raise Refusal(400, "The header raft-length is not a number of bytes")
         # `restore` may open the file by its name, which Windows refuses for a NamedTemporaryFile.
         with tempfile.TemporaryDirectory() as folder, open(f"{folder}/snapshot", "w+b") as file:
             file.writelines(parts_of(request, math.inf))
-            if length is not None and file.tell() != int(length):
+            if file.tell() != int(length):
                 cause = f"{file.tell()} bytes have arrived, but raft-length is {length}"
                 raise Refusal(400, f"Cannot restore the snapshot: {cause}. Let no proxy change the body.")
             file.seek(0)

@@ -113,7 +113,7 @@ for (const [name, skip, build] of languages) {
       assert.equal(await ask('POST', 'snapshot', 'snapshot-2'), 200)
       assert.equal(await ask('POST', 'snapshot', 'snapshot-1'), 401)
       for (const [id, status] of Object.entries({ 'position-7': 401, 'restore-7': 204 })) {
-        const headers = { 'raft-position': '7', ...signedHeaders(id, '7', right) }
+        const headers = { 'raft-position': '7', 'raft-length': '2', ...signedHeaders(id, '7', right) }
         assert.equal(await statusOf(`${url}/snapshot`, { method: 'PUT', headers, body: '{}' }), status)
         assert.equal(await statusOf(`${url}/snapshot`, { method: 'PUT', headers, body: '{}' }), 401)
       }

@@ -1,4 +1,4 @@
-// BullMQ while a sidecar is away for longer than a session lasts, and while the cluster is upgraded.
+// BullMQ while a sidecar is away for longer than a session lasts.
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -8,7 +8,6 @@ import { ClusterProcesses } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { useSidecar } from '../../../../src/js/bullmq/bullmq.ts'
 import { SidecarConnection } from '../../../../src/js/bullmq/connection.ts'
-import { Caller } from '../../../../src/js/client/calls/caller.ts'
 import { SidecarError } from '../../../../src/js/client/error.ts'
 import { reaches } from '../../../tools/bullmq/scenarios/scene.ts'
 
@@ -76,43 +75,6 @@ describe('an outage of a sidecar', { concurrency: true }, () => {
       cluster.start(id)
       await reaches(queue, { completed: 1, failed: 0 })
       assert.equal((await queue.getJob('1'))?.attemptsMade, 1)
-    }),
-  )
-
-  test(
-    'jobs run on a cluster that knows no locks, and a running job gets its lock after the upgrade',
-    withCluster(1, async (t, cluster) => {
-      const { apiUrl } = await cluster.leader()
-      // A node of release 0.5 gives the first answer, and an upgraded node beside such a node gives the second.
-      const refusals = new Map([
-        ['old', 'invalid-command'],
-        ['mixed', 'upgrade-pending'],
-      ] as const)
-      const locked = new Set<string>()
-      const { writeRequest } = Caller.prototype
-      t.mock.method(
-        Caller.prototype,
-        'writeRequest',
-        async function (this: Caller, ...all: Parameters<typeof writeRequest>) {
-          const name = /"takeJobs":"bull:(old|mixed)".*"lock":"600000ms"/.exec(String(all[0].body))?.[1] as
-            | 'old'
-            | 'mixed'
-          const code = refusals.get(name)
-          if (code !== undefined) throw new SidecarError('No locks', { code, outcome: 'not_applied', status: 400 })
-          const answer = await writeRequest.apply(this, all)
-          locked.add(name)
-          return answer
-        },
-      )
-      const names = [...refusals.keys()]
-      for (const name of names) {
-        const queue = queueAt(t, apiUrl, name)
-        await queue.addBulk(['short', 'endless'].map((each) => ({ name: each, data: {} })))
-        work(t, apiUrl, 600_000, async (job) => job.name === 'short' || new Promise(() => {}), name)
-        await reaches(queue, { completed: 1, active: 1 })
-      }
-      refusals.clear()
-      await until('the locks', () => names.every((name) => locked.has(name)))
     }),
   )
 

@@ -1,4 +1,4 @@
-// A client decides by the fields of an error. It reads the text only if the node is of release 0.8 or earlier.
+// A client decides by the fields of an error, and never by its text.
 
 import assert from 'node:assert/strict'
 import { NodeProxy } from '../proxy.ts'
@@ -9,14 +9,6 @@ const slowRetries = { minBackoff: hour, maxBackoff: hour }
 
 function refusing(request: RegExp, status: number, problem: object) {
   return { request, status, body: JSON.stringify({ outcome: 'not_applied', ...problem }) }
-}
-
-/** A client must act in the same way on the problem of each form. */
-function inBothForms(code: string, fields: object, earlierText: string) {
-  return [
-    { code, detail: 'Other words.', ...fields },
-    { code, detail: earlierText },
-  ]
 }
 
 async function startWorker(s: Scene) {
@@ -47,42 +39,22 @@ export const refusals: Scenarios = {
     })
   },
 
-  async 'a worker leaves out a field that its node does not know'(s) {
-    const { proxy, run } = await startWorker(s)
-    const problems = [
-      ...inBothForms('invalid-command', { reason: 'unknown-field', field: 'step' }, 'It has the unknown field "step"'),
-      { code: 'invalid-command', detail: 'It has a wrong `waits/0/messages`: it schema is false.' },
-    ]
-    for (const [at, problem] of problems.entries()) {
-      const attempt = await run(`job-${at}`)
-      await proxy.answer(refusing(/"finishJob".*"step":/, 400, problem))
-      const step = attempt.begin('step', { name: 'send' })
-      ;(await step.next()).end('fail', { message: 'busy' })
-      await assert.rejects(step.value())
-      attempt.end('rethrow')
-      assert.match(String((await s.jobWhen(`job-${at}`, 'delayed')).error), /busy/)
-    }
-  },
-
   async 'a worker leaves out a pause that its node refuses'(s) {
     const { proxy, run } = await startWorker(s)
-    const problems = inBothForms('invalid-parameter', { reason: 'wrong-value', field: 'retryIn' }, '`retryIn` is "1h"')
-    for (const [at, problem] of problems.entries()) {
-      await proxy.answer(refusing(/"retryIn"/, 400, problem))
-      ;(await run(`job-${at}`)).end('fail', { message: 'busy', retryIn: hour })
-      assert.match(String((await s.jobWhen(`job-${at}`, 'delayed')).error), /busy\n.*was ignored/)
-    }
+    const problem = { code: 'invalid-parameter', detail: 'Other words.', reason: 'wrong-value', field: 'retryIn' }
+    await proxy.answer(refusing(/"retryIn"/, 400, problem))
+    ;(await run('a')).end('fail', { message: 'busy', retryIn: hour })
+    assert.match(String((await s.jobWhen('a', 'delayed')).error), /busy\n.*was ignored/)
   },
 
   async 'a client advises an upgrade when its node lacks a route'(s) {
     const proxy = await NodeProxy.withDriver(s)
-    for (const problem of inBothForms('not-found', { reason: 'unknown-path' }, 'There is nothing at this path.')) {
-      await proxy.answer(refusing(/^GET \/v1\/leader/, 404, problem))
-      await assert.rejects(s.call('leader'), { code: 'not-found', message: /upgrade/ })
-    }
+    const problem = { code: 'not-found', detail: 'Other words.', reason: 'unknown-path' }
+    await proxy.answer(refusing(/^GET \/v1\/leader/, 404, problem))
+    await assert.rejects(s.call('leader'), { code: 'not-found', message: /upgrade/ })
   },
 
-  async 'a worker ignores the text of an error that has a reason'(s) {
+  async 'a worker ignores the text of an error'(s) {
     const { proxy, run } = await startWorker(s)
     await proxy.answer(refusing(/x{200}/, 400, { code: 'invalid-command', reason: 'other', detail: '`retryIn`' }))
     ;(await run('a')).end('fail', { message: 'x'.repeat(200), retryIn: 100 * hour })

@@ -33,10 +33,7 @@ export class OtherListError extends TypeError {}
  * its own tag.
  */
 const tag = 'ts2:'
-/**
- * The prefix of hashes up to release 0.8, which depended on the order of keys. Those releases take a hash with the
- * newer prefix for another language's, and do not compare it.
- */
+/** The prefix of hashes that release 0.8 or earlier has saved. They depend on the order of keys. */
 const unsortedTag = 'ts:'
 const pageSize = 1000
 /** Number of transactions that add children and are sent at once. Together they fill about one log entry. */
@@ -100,9 +97,8 @@ export async function children(run: HandlerRun, call: ChildrenCall): Promise<Nex
   if (announced !== undefined && isOpen(owner.job, 'children', name)) return { wait }
 
   const trace = currentTrace()
-  // New children must wait (`admit`) until this run has repeated the calls of earlier runs. Before cluster version 10,
-  // a replay of existing children gets here too, and must not wait.
-  if (announced === undefined || owner.job.waits !== undefined) await run.admit(name)
+  // New children must wait (`admit`) until this run has repeated the calls of earlier runs.
+  await run.admit(name)
   const found = await read(run, name)
   if (announced === undefined) await announce(run, call, found)
   // Refuse to add the missing children from a changed list, because they would not match those that the job began with.
@@ -111,9 +107,6 @@ export async function children(run: HandlerRun, call: ChildrenCall): Promise<Nex
     throw otherList(run, name, `${difference}, but some are missing`, "Keep the old list for the job's version")
   if (found.length < count)
     await add(run, call, missingAdds(run.parts.caller.json, owner.job, name, jobs, found, trace))
-  // A cluster before version 10 sends no `waits`, and never records that all children have ended. So check them here.
-  else if (owner.job.waits === undefined && !found.some(isOpenChild))
-    return outcomeOf(run, call, await order.addNew(async () => found))
   return { wait }
 }
 
@@ -149,7 +142,7 @@ function requireRunning({ records }: HandlerRun, step: string): Promise<void> {
 
 /**
  * Saves the count and hash of the list of children, so later runs can compare their list. `found` has the children that
- * exist already, because release 0.5 added them without saving a list.
+ * exist already, in a job that release 0.5 has stored without a list.
  */
 async function announce(run: HandlerRun, call: ChildrenCall, found: readonly ChildInfo[]): Promise<void> {
   const { name, jobs, list, isSure } = call

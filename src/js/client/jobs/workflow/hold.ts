@@ -15,7 +15,7 @@ export interface HoldRequest {
 export function suspensionOfHold(hold: HoldRequest): Suspension {
   const plain = { kind: 'suspended', what: 'the hold', fields: { snooze: `${holdMs / 1000}s` } } as const
   const reason = hold.reason.slice(0, maxHoldReasonLength).replace(/[\p{Cc}\p{Surrogate}]/gu, ' ')
-  return { ...plain, fields: { ...plain.fields, held: { ...hold, reason } }, forOlderCluster: () => plain, plain }
+  return { ...plain, fields: { ...plain.fields, held: { ...hold, reason } }, plain }
 }
 
 export function forNewerWorker(version: { readonly ofJob: number; readonly ofWorker: number }): Suspension {

@@ -44,8 +44,8 @@ export class MissingCalls {
     for (const { kind, name } of records.sureOnes(['success', 'failure', 'tries', 'childList']))
       add(kind === 'childList' ? 'children' : 'step', name)
     const waits = records.get('pin', '')?.waits
-    // Skip a listed wait that has no record. Before cluster version 12, a job that starts over loses its waits, but
-    // keeps this list.
+    // Skip a listed wait that has no record. A job that started over before cluster version 12 is stored without its
+    // waits, but with this list.
     if (Array.isArray(waits))
       for (const name of waits) if (typeof name === 'string' && hasSaved(owner.job, name)) add('wait', name)
   }

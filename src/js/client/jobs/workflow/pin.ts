@@ -29,17 +29,9 @@ export class Pin {
 
   /** A suspension carries the pin, so that it costs no write of its own. */
   addTo(suspension: Suspension): Suspension {
-    const { fields, forOlderCluster } = suspension
+    const { fields } = suspension
     const pin = { version: this.#run.owner.version, waits: this.sureWaits.slice(-maxListedWaits) }
-    const pinned = { ...suspension, fields: { ...fields, meta: { ...Object(fields).meta, [prefixes.pin]: pin } } }
-    if (forOlderCluster === undefined) return pinned
-    return {
-      ...pinned,
-      forOlderCluster: () => {
-        const older = forOlderCluster()
-        return older.kind === 'suspended' ? this.addTo(older) : older
-      },
-    }
+    return { ...suspension, fields: { ...fields, meta: { ...Object(fields).meta, [prefixes.pin]: pin } } }
   }
 
   async #write(): Promise<void> {

@@ -2,11 +2,11 @@
 // numbered record. So a wait without a record always ends the attempt, whatever this machine's clock says.
 
 import { inspect } from 'node:util'
-import { maxAwaitedMessages, maxStepNameLength, prefixes, type WaitKind } from '../../../../common/workflow.ts'
+import { maxAwaitedMessages, maxStepNameLength, type WaitKind } from '../../../../common/workflow.ts'
 import { refuseUnknown } from '../../calls/refuse-unknown.ts'
 import { durationText, millisecondsOf } from '../../changes.ts'
 import type { WaitOptions } from '../context.ts'
-import type { FailedOutcome, Suspension } from '../outcomes.ts'
+import type { Suspension } from '../outcomes.ts'
 import type { Owner } from './owner.ts'
 import { isName, numberOf, wantedName } from './records.ts'
 import type { HandlerRun } from './run.ts'
@@ -98,26 +98,5 @@ export function suspensionOf(waits: readonly WantedWait[], nextOutcome: number):
     .slice(0, 3)
     .map((wait) => `${'messages' in wait ? 'the wait' : titles[wait.kind]} ${JSON.stringify(wait.name)}`)
   if (waits.length > named.length) named.push(`${waits.length - named.length} more`)
-  const what = named.join(' and ')
-  const fields = { nextOutcome, waits: listed }
-  return { kind: 'suspended', what, fields, forOlderCluster: () => forOlderCluster(what, waits) }
-}
-
-/** Before version 10, a cluster knows one time for a job, so all waits last as long as the longest. */
-function forOlderCluster(what: string, waits: readonly WantedWait[]): Suspension | FailedOutcome {
-  if (waits.some(({ kind }) => kind === 'message')) {
-    const [action, version] = waits.some((wait) => 'messages' in wait)
-      ? ['call waitForAny', 11]
-      : ['wait for a message', 10]
-    const error = `Cannot ${action} before cluster version ${version}: start this release on every node`
-    return { kind: 'failed', error, stack: undefined, retryIn: undefined }
-  }
-  const durationsMs = waits.flatMap((wait) => (wait.kind === 'children' ? [] : wait.durationMs))
-  // Children continue during a sleep, and the next run waits for those that are still open.
-  if (durationsMs.length === 0) return { kind: 'suspended', what, fields: { waitForChildren: true } }
-  const longestMs = durationsMs.reduce((a, b) => Math.max(a, b))
-  const until = new Date(Date.now() + longestMs).toJSON()
-  const sleeps = waits.filter(({ kind }) => kind === 'sleep').map(({ name }) => [prefixes.success + name, { until }])
-  const meta = sleeps.length === 0 ? undefined : Object.fromEntries(sleeps)
-  return { kind: 'suspended', what, fields: { snooze: durationText(longestMs), leaveGroup: true, meta } }
+  return { kind: 'suspended', what: named.join(' and '), fields: { nextOutcome, waits: listed } }
 }

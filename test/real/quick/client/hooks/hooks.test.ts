@@ -273,7 +273,11 @@ for (const [name, serve] of servers) {
         assert.equal(response.headers['raft-position'], '5')
         assert.ok('content-length' in response.headers || 'transfer-encoding' in response.headers)
         const body = Buffer.from(await response.body.arrayBuffer())
-        const headers = { 'raft-position': '9', 'content-type': 'application/octet-stream' }
+        const headers = {
+          'raft-position': '9',
+          'raft-length': String(body.length),
+          'content-type': 'application/octet-stream',
+        }
         assert.equal((await served.send('PUT', '/snapshot', { headers, body })).status, 204)
         assert.deepEqual(restored, [text, 9], what)
         assert.equal(await positionOf(served), 9)
@@ -329,14 +333,14 @@ for (const [name, serve] of servers) {
         },
       })
       await deliver(served, 0, [3])
-      const headers = { 'raft-position': '9', 'content-type': 'application/octet-stream' }
+      const headers = { 'raft-position': '9', 'raft-length': '5', 'content-type': 'application/octet-stream' }
       const broken = httpRequest(`${served.url}/snapshot`, { method: 'PUT', headers })
       // Send the whole state, but do not end the request.
       broken.write('"new"')
       await until('the state was sent', () => broken.writableLength === 0)
       await cut(broken)
       assert.equal(await positionOf(served), 3)
-      const garbage = await served.send('PUT', '/snapshot', { headers, body: Buffer.from('{') })
+      const garbage = await served.send('PUT', '/snapshot', { headers, body: Buffer.from('{"new') })
       assert.equal(garbage.status, 500)
       const nowhere = await served.send('PUT', '/snapshot', { body: Buffer.from('1') })
       assert.equal(nowhere.status, 400)
@@ -357,7 +361,11 @@ for (const [name, serve] of servers) {
           }
         },
       })
-      const headers = { 'raft-position': '9', 'content-type': 'application/octet-stream' }
+      const headers = {
+        'raft-position': '9',
+        'raft-length': String(64 * 65_536),
+        'content-type': 'application/octet-stream',
+      }
       const body = Readable.from(Array.from({ length: 64 }, () => Buffer.alloc(65_536)))
       assert.equal((await served.send('PUT', '/snapshot', { headers, body })).status, 204)
       assert.ok(first > 0)

@@ -95,10 +95,10 @@ for (const [what, parsers, kept] of [
         state = await incoming.bytes()
       },
     })
-    const headers = { 'raft-position': '9', 'content-type': 'application/octet-stream' }
+    const headers = { 'raft-position': '9', 'raft-length': '3', 'content-type': 'application/octet-stream' }
     const body = Buffer.from([0, 255, 128])
     const { status } = await served.send('PUT', '/snapshot', { headers, body })
-    assert.equal(status, kept ? 204 : 500)
+    assert.equal(status, kept ? 204 : 400)
     assert.deepEqual(state, kept ? body : Buffer.from('old'))
   })
 }

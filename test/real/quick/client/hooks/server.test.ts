@@ -34,7 +34,7 @@ function connect(t: TestContext, port: number) {
   const client = new Client(`http://127.0.0.1:${port}`)
   t.after(() => client.destroy())
   return async (method: 'GET' | 'POST' | 'PUT', path: string, body: string | AsyncIterable<string> | null = null) => {
-    const headers = { 'raft-position': '9' }
+    const headers = { 'raft-position': '9', 'raft-length': '5' }
     const response = await client.request({ method, path: `/raft/${path}`, headers, body: body as string })
     return { status: response.statusCode, text: await response.body.text() }
   }

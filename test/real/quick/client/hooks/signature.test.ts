@@ -94,7 +94,7 @@ for (const [name, serve] of servers) {
         },
       })
       const change = '{"event":"acquired","leader":"n1","term":3,"fencingToken":3}'
-      const put = { 'raft-position': '9', 'content-type': 'application/octet-stream' }
+      const put = { 'raft-position': '9', 'raft-length': '8', 'content-type': 'application/octet-stream' }
       const body = Buffer.from('"theirs"')
       const restore = (content: string) => {
         const { headers } = signed('', { name: 'restore-9', content })
@@ -157,7 +157,7 @@ it('the headers of a snapshot read the state once, and those of a restore replac
   const statuses: number[] = []
   for (const name of ['snapshot-1', 'snapshot-2', 'snapshot-1'])
     statuses.push((await served.send('POST', '/snapshot', signed('', { name }))).status)
-  const headers = { ...signed('9', { name: 'restore-9' }).headers, 'raft-position': '9' }
+  const headers = { ...signed('9', { name: 'restore-9' }).headers, 'raft-position': '9', 'raft-length': '1' }
   for (const body of ['1', '1']) statuses.push((await served.send('PUT', '/snapshot', { headers, body })).status)
   assert.deepEqual(statuses, [200, 200, 401, 204, 401])
 })

@@ -56,7 +56,7 @@ raft.post('/snapshot', (request, response) => {
 raft.put('/snapshot', (request, response) => {
   if (request.get('raft-version') > 1) return response.sendStatus(503)
   const { length } = request.body
-  if (Number(request.get('raft-length') ?? length) !== length) return response.sendStatus(400)
+  if (Number(request.get('raft-length')) !== length) return response.sendStatus(400)
   notes = JSON.parse(request.body)
   saved = { position: Number(request.get('raft-position')) }
   response.sendStatus(204)

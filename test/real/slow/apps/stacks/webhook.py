@@ -25,8 +25,8 @@ def is_signed(method, path, headers, body):
 
 
 def is_whole(headers, body):
-    """Nodes before 0.10 send chunks and no length, and Django then reads an empty body."""
-    return len(body) == int(headers["raft-length"]) if "raft-length" in headers else body != b""
+    """A proxy may send the body in chunks, and Django then reads an empty body."""
+    return len(body) == int(headers["raft-length"])
 
 
 def batch_of(body):

@@ -121,7 +121,7 @@ test('a listener for the requests of node:http sees the session, even when a cha
 
 const switching = 'HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\n'
 const upgradeAnswers: Readonly<Record<string, string | null>> = {
-  'an older node does not know the path': 'HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n',
+  'a proxy does not know the path': 'HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n',
   'a proxy forbids upgrades': 'HTTP/1.1 403 Forbidden\r\n\r\n',
   'a proxy drops the header': 'HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}',
   'a proxy names itself in the upgrade': `${switching}upgrade: raft-channel\r\nvia: 1.1 proxy\r\n\r\n`,

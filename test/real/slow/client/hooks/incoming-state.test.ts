@@ -78,6 +78,8 @@ for (const [name, serve] of servers) {
         }
         for (const length of ['', 'five', '-5', '5, 5'])
           assert.match((await put(app, length, frame('state'))).text, /raft-length is not a number/)
+        const unmeasured = { headers: { 'raft-position': '9' }, body: frame('state') }
+        assert.match((await app.send('PUT', '/snapshot', unmeasured)).text, /raft-length is not a number/)
         assert.deepEqual([seen.calls, await positionOf(app), app.errors], [0, 3, []])
         assert.equal((await put(app, 5, frame('state'))).status, 204)
         assert.deepEqual([String(seen.state), await positionOf(app)], [result, 9])

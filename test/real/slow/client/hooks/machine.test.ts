@@ -76,7 +76,12 @@ for (const [name, serve] of servers) {
       })
       const put = (position: number, more: Record<string, string>) =>
         app.send('PUT', '/snapshot', {
-          headers: { 'raft-position': String(position), 'content-type': 'application/octet-stream', ...more },
+          headers: {
+            'raft-position': String(position),
+            'raft-length': String(1024 * 1024),
+            'content-type': 'application/octet-stream',
+            ...more,
+          },
           body: Buffer.alloc(1024 * 1024),
         })
       const refused = await put(5, { 'raft-version': '3' })

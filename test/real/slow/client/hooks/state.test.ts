@@ -94,7 +94,8 @@ test('large integers keep their digits through a snapshot and a restore', async 
     },
   })
   const { text } = await served.send('POST', '/snapshot')
-  await served.send('PUT', '/snapshot', { headers: { 'raft-position': '9' }, body: Buffer.from(text) })
+  const headers = { 'raft-position': '9', 'raft-length': String(Buffer.byteLength(text)) }
+  await served.send('PUT', '/snapshot', { headers, body: Buffer.from(text) })
   assert.deepEqual(restored, ids)
 })
 

@@ -105,7 +105,7 @@ func TestASnapshotOfALaterVersionIsNotRestored(t *testing.T) {
 	})
 	for version, status := range map[string]int{"3": 503, "0": 400, "2": 204} {
 		answer, r := httptest.NewRecorder(), httptest.NewRequest("PUT", "/snapshot", strings.NewReader(version))
-		r.Header = http.Header{"Raft-Position": {"7"}, "Raft-Version": {version}}
+		r.Header = http.Header{"Raft-Position": {"7"}, "Raft-Length": {"1"}, "Raft-Version": {version}}
 		hooks.ServeHTTP(answer, r)
 		equal(t, answer.Code, status)
 	}

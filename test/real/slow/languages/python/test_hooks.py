@@ -75,7 +75,7 @@ class Machine(Case):
         restored = []
         application = Application(self, version=2, snapshot=dict, restore=lambda file, _: restored.append(file.read()))
         for version, status in (("3", 503), ("0", 400), ("2", 204)):
-            headers = {"raft-position": "7", "raft-version": version}
+            headers = {"raft-position": "7", "raft-length": "1", "raft-version": version}
             self.assertEqual(application.ask("PUT", "snapshot", version, headers)[0], status)
         self.assertEqual(restored, [b"2"])
 

@@ -42,7 +42,7 @@ async function begin(t: TestContext, data: unknown) {
   return { queue, parts, continueWith, announced: Object(meta?.['kids#ship']) }
 }
 
-test('the order of keys does not count, and a worker of release 0.8 does not compare the hash', async (t) => {
+test('the order of keys does not count, and the hash has another tag than an unsorted one', async (t) => {
   const { continueWith, announced } = await begin(t, first)
   assert.doesNotMatch(announced.list, /^ts:/)
   assert.deepEqual(await continueWith([reordered]), ['shipped'])

@@ -2,8 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { until } from '../../../../../../scripts/harness/until.ts'
-import { since } from '../../../../../../src/common/cluster-version.ts'
 import { deferred } from '../../../../../../src/js/client/calls/waiting.ts'
 import { JobError } from '../../../../../../src/js/client/client.ts'
 import { failing, shareNode, startOwnNode } from '../../../../../tools/client/jobs/workflow-kit.ts'
@@ -221,27 +219,4 @@ test('the list of children can be filtered by state', async (t) => {
   const positions: number[] = []
   for await (const { position } of queue.children('a', { state: 'failed' })) positions.push(position)
   assert.deepEqual(positions, [1])
-})
-
-test('before cluster version 10, finishes fall back at once, also when they travel together', async (t) => {
-  const { raft, queue, pass, reported } = await startOwnNode(t, { version: since.workflows - 1 })
-  const ids = ['a', 'b', 'c']
-  const failed = new Set<string>()
-  raft.queue('parts').work(() => 'part')
-  queue.work(
-    async ({ id }, { step, sleep, children }) => {
-      await sleep('later', 10)
-      await step('ship', () => assert(failed.has(id)), { attempts: 2, minBackoff: 10 })
-      return await children('parts', [{ queue: 'parts' }])
-    },
-    { slots: ids.length },
-  )
-  const allAre = (state: 'failed' | 'done') =>
-    until(`all jobs to be ${state}`, () => pass(10).then(async () => (await queue.count({ state })) === ids.length))
-  await queue.addMany(ids, { each: (id) => ({ id: String(id) }) })
-  await allAre('failed')
-  for (const id of ids) failed.add(id)
-  await queue.retryAll()
-  await allAre('done')
-  assert.deepEqual([await queue.result('a'), reported('upgrade-pending')], [['part'], []])
 })

@@ -237,7 +237,7 @@ async function turns(count: number): Promise<void> {
  * a release takes the place of its finish.
  */
 function interceptSaves(t: TestContext, trials: ReadonlyMap<string, Trial>): void {
-  const { sendForAttempt, sendFinish } = Transactions.prototype
+  const { sendForAttempt } = Transactions.prototype
   const passedOn: TransactionResponse = { succeeded: false, index: 0, results: [], failed: { condition: 0, term: 0 } }
 
   function countSave(trial: Trial, token: number): { readonly arrives: boolean } {
@@ -247,18 +247,21 @@ function interceptSaves(t: TestContext, trials: ReadonlyMap<string, Trial>): voi
     return trial.crash
   }
 
+  function finish(transactions: Transactions, line: string) {
+    const { finishJob, queue, token } = JSON.parse(line).then[0]
+    const trial = trials.get(finishJob)
+    if (trial === undefined || countSave(trial, token).arrives) return sendForAttempt.call(transactions, line)
+    return sendForAttempt.call(transactions, JSON.stringify({ then: [{ finishJob, queue, token, release: true }] }))
+  }
+
   t.mock.method(Transactions.prototype, 'sendForAttempt', async function (this: Transactions, line: string) {
-    const { job, token } = JSON.parse(line).if[0]
+    const conditions = JSON.parse(line).if
+    if (conditions === undefined) return await finish(this, line)
+    const { job, token } = conditions[0]
     const trial = trials.get(job) ?? assert.fail()
     await turns(trial.random.integer(4))
     const answer = countSave(trial, token).arrives ? await sendForAttempt.call(this, line) : passedOn
     await turns(trial.random.integer(4))
     return trial.crashed === token ? passedOn : answer
-  })
-  t.mock.method(Transactions.prototype, 'sendFinish', function (this: Transactions, line: string) {
-    const { finishJob, queue, token } = JSON.parse(line).then[0]
-    const trial = trials.get(finishJob)
-    if (trial === undefined || countSave(trial, token).arrives) return sendFinish.call(this, line)
-    return sendFinish.call(this, JSON.stringify({ then: [{ finishJob, queue, token, release: true }] }))
   })
 }
