@@ -88,8 +88,8 @@ export class LocalNode {
   }
 
   /**
-   * Whether the node knows a leader and a cluster version. A new cluster refuses jobs until its leader has written the
-   * version.
+   * Whether the node knows a leader and a cluster version. In a new cluster, writes wait until the leader has written
+   * the version.
    */
   async #acceptsWrites(signal: AbortSignal): Promise<boolean> {
     const status = this.#isListening ? await this.#client.status({ signal }).catch(() => null) : null

@@ -41,7 +41,7 @@ const leaseMs = 15_000
 const checkEveryMs = 30_000
 const pollMs = 200
 /**
- * Release 0.5 holds the jobs of a flow without writing a flow key. The producer of such a flow counts as dead after
+ * Release 0.5 has stored the held jobs of a flow without a flow key. The producer of such a flow counts as dead after
  * this time.
  */
 const keylessForMs = 10 * 60_000
