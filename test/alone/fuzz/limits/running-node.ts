@@ -2,10 +2,13 @@
 // nothing happens between two requests.
 
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import { pino } from 'pino'
 import { Pool } from 'undici'
+import { floorVersion } from '../../../../src/common/cluster-version.ts'
 import { createApi } from '../../../../src/server/api/server.ts'
 import type { RaftNode } from '../../../../src/server/node/node.ts'
+import { Core } from '../../../../src/server/node/shared/core.ts'
 import { Diagnosis } from '../../../../src/server/node/status/diagnosis.ts'
 import { createMetrics } from '../../../../src/server/telemetry/metrics.ts'
 import { type KitSetup, leader } from '../../../tools/node/node-kit.ts'
@@ -27,9 +30,12 @@ export async function startNode(settings: NodeSettings, disk: Pick<KitSetup, 'sn
     voters: ['n1'],
     hasApplication: false,
     version,
+    storeVersion: version,
     raft: { maxUncommittedBytes: plentyBytes, maxCachedBytes: plentyBytes },
     limits: { maxPendingProposals: 20_000, maxPendingBytes: plentyBytes, maxStoreBytes, maxIdempotencyKeys },
   }
+  // Only a node that ignores the floor can write old data, under the store's old rules.
+  const oldRules = version < floorVersion ? mock.getter(Core.prototype, 'isBelowFloor', () => false) : null
   const kit = await leader({ ...setup, ...disk }, [])
   const { node, clock } = kit
   assert.equal(node.store.version, version)
@@ -92,6 +98,7 @@ export async function startNode(settings: NodeSettings, disk: Pick<KitSetup, 'sn
       await pool.destroy()
       await api.close()
       watched.length = 0
+      oldRules?.mock.restore()
     },
   }
 }
