@@ -391,7 +391,7 @@ test('"Cancel" and "Delete" name the begun work of one job, and count such jobs 
   await page.getByLabel('Select all on this page').check()
   await says('Cancel: 4 selected', '3 jobs have begun work that may have taken effect.')
   for (const [id, button, text] of [
-    ['a', 'Cancel…', 'These finished steps stay done: charge, reserve.'],
+    ['a', 'Cancel…', 'These finished steps stay done: charge and reserve.'],
     ['tried', 'Cancel…', 'may have taken effect: pay.'],
     ['pinned', 'Cancel…', 'a step may have taken effect without being saved'],
     ['pinned', 'Edit data…', 'add a new job with a new id'],

@@ -39,7 +39,7 @@ test('the overview shows a new problem without a reload, and says when it has lo
   for (const text of [
     'Writes through this node fail.',
     'The disk of n1 is full.',
-    'Critical for 4m. Free some space.',
+    /Critical for 4m \d+s\. Free some space\./,
   ])
     await sees(page, text)
   await page.waitForFunction("document.title === '(!) n1 of orders'")

@@ -92,7 +92,7 @@ it('`cancel` counts a job whose only step has failed', async (t) => {
 
 it('every deletion of a failed workflow says that its refund may be owed', async (t) => {
   const create = () => queueWith(t, 'failed', owingRefund, 1)
-  const steps = /stay done: charge\. .*taken effect: (ship, refund|refund, ship)\. .*such as a refund, never runs/
+  const steps = /stay done: charge\. .*taken effect: (ship and refund|refund and ship)\. .*such as a refund, never runs/
   await assertWarns(create, 'cancel QUEUE w', steps, /^Deleted the failed job w of \w+\n$/, { existed: true })
   const risk = /1 job has begun work.*such as a refund, never runs/
   await assertWarns(create, 'cancel QUEUE --state failed', risk, /^Deleted 1 failed job of \w+\n$/, { count: 1 })
@@ -106,7 +106,7 @@ it('every deletion of a failed workflow says that its refund may be owed', async
 it('`edit --data` warns of the steps that run again, of those that never ran, and of the same id', async (t) => {
   const create = () => queueWith(t, 'failed', owingRefund, 1)
   const risk =
-    /may run again: charge, (ship, refund|refund, ship)\. .*never run.*idempotency key.*with a new id.*add --keep-steps/
+    /may run again: charge, (ship and refund|refund and ship)\. .*never run.*idempotency key.*with a new id.*add --keep-steps/
   const output = /^Changed the job w of \w+\nWithout --keep-steps, .* run again: charge\n$/
   await assertWarns(create, 'edit QUEUE w --data 2', risk, output, { queue: 'QUEUE', id: 'w' })
 })
