@@ -1,5 +1,6 @@
 // A node without Raft. It applies key-value writes to a real store. A test can replace its other answers.
 
+import { floorVersion } from '../../../src/common/cluster-version.ts'
 import { CompactedError, type ProposalError } from '../../../src/server/base/errors.ts'
 import type {
   AppliedCommand,
@@ -22,7 +23,7 @@ import type {
   SnapshotView,
 } from '../../../src/server/node/contract.ts'
 import { JobHistory } from '../../../src/server/node/services/jobs/job-history.ts'
-import { encodeSet, encodeStoreCommand } from '../../../src/server/store/command.ts'
+import { encodeSet, encodeStoreCommand, parseStoreCommand } from '../../../src/server/store/command.ts'
 import { Store } from '../../../src/server/store/store.ts'
 import { Tables } from '../../../src/server/store/tables.ts'
 import { entry } from '../entries.ts'
@@ -52,9 +53,11 @@ export function loggedAt(index: number, json: string, change: Partial<LoggedComm
   }
 }
 
-/** An empty store that has applied `index`, as after the installation of a snapshot. */
+/** An empty store at the floor that has applied `index`, as after the installation of a snapshot. */
 export function emptyStoreAt(index: number): Store {
-  return new Store((kind, payload) => `${kind} ${Buffer.from(payload)}`, new Tables(index))
+  const tables = new Tables(index)
+  tables.raiseVersion(floorVersion)
+  return new Store((kind, payload) => `${kind} ${Buffer.from(payload)}`, tables)
 }
 
 interface Waiter {
@@ -131,6 +134,9 @@ export class FakeNode implements Node {
     return this.onAdmit(sizeBytes)
   }
   propose(command: NewCommand, timeoutMs: number): Promise<AppliedCommand> {
+    // This node keeps no audit record, so a note about an action takes no index.
+    if (command.kind === 'store' && parseStoreCommand(command.payload)?.op === 'note')
+      return Promise.resolve(appliedAt(this.commitIndex))
     this.proposals.push({ command, timeoutMs })
     return this.onPropose(command)
   }
