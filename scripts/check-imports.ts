@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { checkCommentWidth } from './check-imports/comment-width.ts'
 import { checkExportedNames } from './check-imports/exported-names.ts'
 import { addsRoutes, checkFile } from './check-imports/rules.ts'
-import { checkSpreads } from './check-imports/spreads.ts'
+import { checkSpreads, exportedLists } from './check-imports/spreads.ts'
 
 const sources = ['src', 'test', 'scripts'].flatMap((folder) =>
   readdirSync(folder, { recursive: true, encoding: 'utf8' })
@@ -14,13 +14,15 @@ const sources = ['src', 'test', 'scripts'].flatMap((folder) =>
     .map((name) => ({ path: `${folder}/${name}`, source: readFileSync(`${folder}/${name}`, 'utf8') })),
 )
 const routeFiles = sources.filter(({ source }) => addsRoutes(source)).map(({ path }) => path)
+const lists = exportedLists(sources)
 
 const violations = sources.flatMap(({ path, source }) => [
   ...checkFile(path, source, routeFiles),
   ...checkCommentWidth(path, source),
+  ...checkSpreads({ path, source }, lists),
 ])
 
-for (const { file, line, rule } of [...violations, ...checkExportedNames(sources), ...checkSpreads(sources)]) {
+for (const { file, line, rule } of [...violations, ...checkExportedNames(sources)]) {
   console.error(`${file}:${line}: ${rule}`)
   process.exitCode = 1
 }

@@ -273,6 +273,8 @@ export function addsRoutes(source: string): boolean {
  * `file` is the path from the root of the project, with slashes. `routeFiles` are those for which `addsRoutes` holds.
  */
 export function checkFile(file: string, source: string, routeFiles: readonly string[] = []): readonly Violation[] {
+  // Parsing all tests would double the time. Outside of the simulator, their only rule is not to import main.ts.
+  if (file.startsWith('test/') && !file.startsWith('test/sim/') && !source.includes('main.ts')) return []
   const violations: Violation[] = []
   const add = (line: number, rule: string | null) => {
     if (rule !== null) violations.push({ file, line, rule })

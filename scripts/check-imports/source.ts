@@ -1,5 +1,8 @@
-// Finds the imports of a source file, and its code without comments and strings. It has its own scanner, because the
+// Finds the imports of a source file, and its code without comments and strings. It uses Babel's parser, because the
 // compiler offers no stable one.
+
+import { parse } from '@babel/parser'
+import type { Comment, ExportNamedDeclaration, ImportDeclaration, Node } from '@babel/types'
 
 export interface Import {
   readonly line: number
@@ -10,40 +13,23 @@ export interface Import {
   readonly names: readonly string[] | null
 }
 
-/**
- * The source with spaces instead of comments and, in `bare`, also instead of the content of strings. Length and lines
- * stay the same.
- */
-interface Blanked {
-  readonly code: string
-  readonly bare: string
+interface Parsed {
+  readonly comments: readonly Comment[]
+  /** Every node of the syntax tree, each before its children. */
+  readonly nodes: readonly Node[]
 }
 
-const clause = String.raw`(?:\*(?:\s+as\s+[\w$]+)?|\{[^}]*\}|[\w$]+(?:\s*,\s*(?:\{[^}]*\}|\*\s+as\s+[\w$]+))?)`
-const staticImport = new RegExp(
-  String.raw`\b(?:import|export)(\s+type\b(?!\s*(?:,|from\b)))?\s*(${clause})\s*from\s*(['"])([^'"\n]+)\3`,
-  'g',
-)
-const effectImport = /\bimport\s*(['"])([^'"\n]+)\1/g
-const dynamicImport = /\bimport\s*\(\s*(?:(['"`])([^'"`\n$]+)\1)?/g
+interface Line {
+  readonly line: number
+  readonly text: string
+}
 
 /** A dynamic import of something that is not a literal has the specifier `?`. */
 export function readImports(source: string): readonly Import[] {
-  const { code, bare } = blank(source)
-  const found: { readonly at: number; readonly import: Import }[] = []
-  const add = (at: number, rest: Omit<Import, 'line'>) => {
-    // If `bare` has a space here, the keyword is part of a string.
-    if (bare[at] !== ' ') found.push({ at, import: { line: lineAt(source, at), ...rest } })
-  }
-  for (const match of code.matchAll(staticImport)) {
-    const [, type, bound = '', , specifier = ''] = match
-    add(match.index, { specifier, typeOnly: type !== undefined, names: valueNames(bound) })
-  }
-  for (const match of code.matchAll(effectImport))
-    add(match.index, { specifier: match[2] ?? '', typeOnly: false, names: null })
-  for (const match of code.matchAll(dynamicImport))
-    add(match.index, { specifier: match[2] ?? '?', typeOnly: false, names: null })
-  return found.sort((a, b) => a.at - b.at).map((each) => each.import)
+  return parsed(source).nodes.flatMap((node) => {
+    const imported = importOf(node)
+    return imported === null ? [] : { line: lineOf(node), ...imported }
+  })
 }
 
 /** The lines on which the pattern, which needs the flag g, matches code outside of comments and strings. */
@@ -52,111 +38,108 @@ export function linesWith(
   pattern: RegExp,
   /** `code` also searches the strings. */
   within: 'bare' | 'code' = 'bare',
-): readonly { readonly line: number; readonly text: string }[] {
-  return [...blank(source)[within].matchAll(pattern)].map((match) => ({
-    line: lineAt(source, match.index),
-    text: match[0],
+): readonly Line[] {
+  // Most files have no match at all, so they need not be searched for their comments and strings.
+  if (source.search(pattern) === -1) return []
+  const { comments, nodes } = parsed(source)
+  const code = blanked(source, [...comments.map(spanOf), ...(within === 'bare' ? nodes.flatMap(textIn) : [])])
+  return [...code.matchAll(pattern)].map(({ 0: text, index }) => ({
+    line: code.slice(0, index).split('\n').length,
+    text,
   }))
 }
 
-/** The source with spaces instead of comments and of the content of strings. */
-export function bareCode(source: string): string {
-  return blank(source).bare
-}
-
 /** The lines that hold a comment, or a part of one. */
-export function commentLines(source: string): readonly { readonly line: number; readonly text: string }[] {
-  const code = blank(source).code.split('\n')
+export function commentLines(source: string): readonly Line[] {
+  const code = blanked(source, parsed(source).comments.map(spanOf)).split('\n')
   return source.split('\n').flatMap((text, i) => (text === code[i] ? [] : [{ line: i + 1, text: text.trimEnd() }]))
 }
 
-function valueNames(bound: string): readonly string[] | null {
-  const named = /^\{([^}]*)\}$/.exec(bound)?.[1]
-  if (named === undefined) return null
-  const names = named.split(',').map((each) => each.trim())
-  return names
-    .filter((name) => name !== '' && !name.startsWith('type '))
-    .map((name) => name.split(/\s+as\s+/)[0] ?? name)
+/** Parsing takes most of the time, and several checks ask for the same file in a row. */
+let last: { readonly source: string; readonly parsed: Parsed } | undefined
+
+/** Throws if the source has a syntax error. */
+export function parsed(source: string): Parsed {
+  if (last?.source === source) return last.parsed
+  const { program, comments } = parse(source, {
+    sourceType: 'module',
+    plugins: ['typescript', 'jsx', 'decorators-legacy'],
+    createImportExpressions: true,
+    attachComment: false,
+    // Mistakes such as a name that is declared twice are left to the compiler.
+    errorRecovery: true,
+  })
+  const nodes: Node[] = []
+  collect(program, nodes)
+  last = { source, parsed: { comments: comments ?? [], nodes } }
+  return last.parsed
 }
 
-export function lineAt(source: string, at: number): number {
-  return source.slice(0, at).split('\n').length
+function collect(value: unknown, nodes: Node[]): void {
+  if (typeof value !== 'object' || value === null) return
+  if (Array.isArray(value)) for (const item of value) collect(item, nodes)
+  else if ('type' in value) {
+    nodes.push(value as Node)
+    for (const child of Object.values(value)) collect(child, nodes)
+  }
 }
 
-/** After this, a slash begins a regular expression, because there is no value to divide. */
-const beforeRegex = /(?:^|[=(,:[!&|?{};+*%<>~^-]|\b(?:return|typeof|case|in|of))\s*$/
-const regexLiteral = /\/(?![*/])(?:[^\\/[\n]|\\.|\[(?:[^\]\\\n]|\\.)*\])+\/[a-z]*/y
-const stringLiteral = /'(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*"/y
-const comment = /\/\/[^\n]*|\/\*[\s\S]*?\*\//y
-/** Code that cannot begin a comment or a literal, and cannot end a `${}`. */
-const plainCode = /[^/'"`{}]+/y
-
-/** Several checks ask for the same file. */
-const scanned = new Map<string, Blanked>()
-
-function blank(source: string): Blanked {
-  const blanked = scanned.get(source) ?? scan(source)
-  scanned.set(source, blanked)
-  return blanked
+export function lineOf(node: Node): number {
+  return node.loc?.start.line ?? 0
 }
 
-function scan(source: string): Blanked {
+type Span = readonly [start: number, end: number]
+
+export function spanOf({ start, end }: Node | Comment): Span {
+  return [start ?? 0, end ?? 0]
+}
+
+function importOf(node: Node): Omit<Import, 'line'> | null {
+  switch (node.type) {
+    case 'ImportDeclaration':
+      return { specifier: node.source.value, typeOnly: node.importKind === 'type', names: importedNames(node) }
+    case 'ExportNamedDeclaration':
+      if (!node.source) return null
+      return { specifier: node.source.value, typeOnly: node.exportKind === 'type', names: exportedNames(node) }
+    case 'ExportAllDeclaration':
+      return { specifier: node.source.value, typeOnly: node.exportKind === 'type', names: null }
+    case 'ImportExpression':
+      return { specifier: literalOf(node.source) ?? '?', typeOnly: false, names: null }
+    case 'TSImportType':
+      return { specifier: node.argument.value, typeOnly: false, names: null }
+    default:
+      return null
+  }
+}
+
+function importedNames({ specifiers }: ImportDeclaration): Import['names'] {
+  if (specifiers.length === 0 || !specifiers.every((each) => each.type === 'ImportSpecifier')) return null
+  return specifiers
+    .filter(({ importKind }) => importKind !== 'type')
+    .map(({ imported }) => (imported.type === 'Identifier' ? imported.name : imported.value))
+}
+
+function exportedNames({ specifiers }: ExportNamedDeclaration): Import['names'] {
+  if (!specifiers.every((each) => each.type === 'ExportSpecifier')) return null
+  return specifiers.filter(({ exportKind }) => exportKind !== 'type').map(({ local }) => local.name)
+}
+
+function literalOf(node: Node): string | undefined {
+  if (node.type === 'StringLiteral') return node.value
+  return node.type === 'TemplateLiteral' && node.expressions.length === 0 ? node.quasis[0]?.value.raw : undefined
+}
+
+/** The text within a literal, without its quotes. */
+function textIn(node: Node): readonly Span[] {
+  const [start, end] = spanOf(node)
+  if (['StringLiteral', 'DirectiveLiteral', 'RegExpLiteral'].includes(node.type)) return [[start + 1, end - 1]]
+  return node.type === 'TemplateElement' || node.type === 'JSXText' ? [[start, end]] : []
+}
+
+/** The source with spaces in these spans. Length and lines stay the same. */
+function blanked(source: string, spans: readonly Span[]): string {
   let code = ''
-  let bare = ''
-  /** The last characters of `bare`. A slice of `bare` itself would copy the whole text each time. */
-  let recent = ''
-  /** One number for each open template literal: the number of open braces in its current `${}`, or -1 in its text. */
-  const templates: number[] = []
-  let at = 0
-
-  const take = (text: string, inCode: string, inBare: string) => {
-    code += inCode
-    bare += inBare
-    recent = (recent + inBare).slice(-40)
-    at += text.length
-  }
-  const match = (pattern: RegExp): string | null => {
-    pattern.lastIndex = at
-    return pattern.exec(source)?.[0] ?? null
-  }
-
-  while (at < source.length) {
-    const char = source.charAt(at)
-    const depth = templates.at(-1) ?? 0
-    if (depth === -1) {
-      if (char === '\\') take(source.slice(at, at + 2), source.slice(at, at + 2), spaces(source.slice(at, at + 2)))
-      else if (char === '`') {
-        templates.pop()
-        take(char, char, char)
-      } else if (source.startsWith('${', at)) {
-        templates[templates.length - 1] = 0
-        take('${', '${', '${')
-      } else take(char, char, spaces(char))
-      continue
-    }
-    const plain = match(plainCode)
-    if (plain !== null) {
-      take(plain, plain, plain)
-      continue
-    }
-    const skipped = match(comment)
-    if (skipped !== null) {
-      take(skipped, spaces(skipped), spaces(skipped))
-      continue
-    }
-    const literal = match(stringLiteral) ?? (char === '/' && beforeRegex.test(recent) ? match(regexLiteral) : null)
-    if (literal !== null) {
-      take(literal, literal, literal.charAt(0) + spaces(literal.slice(1, -1)) + literal.charAt(literal.length - 1))
-      continue
-    }
-    if (char === '`') templates.push(-1)
-    else if (templates.length > 0 && char === '{') templates[templates.length - 1] = depth + 1
-    else if (templates.length > 0 && char === '}') templates[templates.length - 1] = depth - 1
-    take(char, char, char)
-  }
-  return { code, bare }
-}
-
-function spaces(text: string): string {
-  return text.replace(/[^\n]/g, ' ')
+  for (const [start, end] of spans.toSorted(([a], [b]) => a - b))
+    code += source.slice(code.length, start) + source.slice(start, end).replace(/[^\n]/g, ' ')
+  return code + source.slice(code.length)
 }

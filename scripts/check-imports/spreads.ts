@@ -1,8 +1,9 @@
 // Refuses a list of unknown length as the arguments of a call in src/, because a long one overflows the stack. A rest
 // parameter may be passed on, since its items were arguments already. So may a list that is declared `as const`.
 
+import type { Node } from '@babel/types'
 import type { Violation } from './rules.ts'
-import { bareCode, lineAt, readImports } from './source.ts'
+import { lineOf, parsed, readImports, spanOf } from './source.ts'
 
 /** Lists whose bound only their type or their surroundings show, by file. */
 const boundedLists: Readonly<Record<string, readonly string[]>> = {
@@ -27,42 +28,32 @@ interface Source {
   readonly source: string
 }
 
-interface Argument {
-  readonly at: number
-  readonly text: string
-}
-
-/** A pair of parentheses, with the texts between its commas. */
-interface Parentheses {
-  readonly start: number
-  readonly end: number
-  readonly parts: readonly Argument[]
-}
-
 const constantList = /^(export )?const (\w+) = \[[^\]]*\] as const/gm
 /** The project has methods named `apply` too, which take no list of arguments. */
 const listTaker = /(?:Reflect\.(apply|construct)|(\w*)\.apply)$/
 const variadic = /^(?:push|unshift|splice|concat|max|min|assign|fromCharCode|fromCodePoint)$/
 
-export function checkSpreads(sources: readonly Source[]): readonly Violation[] {
+/** The names of the constant lists that src/ exports. */
+export function exportedLists(sources: readonly Source[]): ReadonlySet<string> {
   const own = sources.filter(({ path }) => path.startsWith('src/'))
-  const exported = new Set(own.flatMap(({ source }) => constantsOf(source, 'exported')))
-  return own.flatMap(({ path, source }) => {
-    const code = bareCode(source)
-    const all = parenthesesOf(code)
-    const lists = all.filter((one) => !declaresRest(code, one)).flatMap((call) => listsOf(code, call))
-    if (lists.length === 0) return []
-    const imported = readImports(source).flatMap(({ names }) => names ?? [])
-    const constants = [...constantsOf(source, 'all'), ...imported.filter((name) => exported.has(name))]
-    const functions = all.filter((one) => declaresRest(code, one))
-    const isBounded = ({ at, text }: Argument) => {
-      const name = text.replace(/^\((\w+) as \w+\)$/, '$1')
-      if (constants.includes(name) || functions.some((one) => hasRestAt(code, one, name, at))) return true
-      return boundedLists[path]?.some((known) => (known.endsWith('(') ? text.startsWith(known) : text === known))
-    }
-    const rule = 'a long list as arguments overflows the stack: use a loop, or a function of src/common/lists.ts'
-    return lists.filter((list) => !isBounded(list)).map(({ at }) => ({ file: path, line: lineAt(source, at), rule }))
-  })
+  return new Set(own.flatMap(({ source }) => constantsOf(source, 'exported')))
+}
+
+export function checkSpreads({ path, source }: Source, exported: ReadonlySet<string>): readonly Violation[] {
+  if (!path.startsWith('src/')) return []
+  const { nodes } = parsed(source)
+  const textOf = (node: Node) => source.slice(...spanOf(node))
+  const lists = nodes.flatMap((node) => listsOf(node, textOf))
+  if (lists.length === 0) return []
+  const imported = readImports(source).flatMap(({ names }) => names ?? [])
+  const constants = [...constantsOf(source, 'all'), ...imported.filter((name) => exported.has(name))]
+  const isBounded = (list: Node) => {
+    const text = textOf(list.type === 'TSAsExpression' ? list.expression : list)
+    if (constants.includes(text) || nodes.some((node) => hasRest(node, text) && contains(node, list))) return true
+    return boundedLists[path]?.some((known) => (known.endsWith('(') ? text.startsWith(known) : text === known))
+  }
+  const rule = 'a long list as arguments overflows the stack: use a loop, or a function of src/common/lists.ts'
+  return lists.filter((list) => !isBounded(list)).map((list) => ({ file: path, line: lineOf(list), rule }))
 }
 
 function constantsOf(source: string, which: 'all' | 'exported'): readonly string[] {
@@ -71,44 +62,26 @@ function constantsOf(source: string, which: 'all' | 'exported'): readonly string
   )
 }
 
-function parenthesesOf(code: string): readonly Parentheses[] {
-  const found: Parentheses[] = []
-  const open: { readonly start: number; readonly parts: Argument[]; partAt: number }[] = []
-  for (const { 0: mark, index } of code.matchAll(/[()[\]{},]/g)) {
-    const inner = open.at(-1)
-    if ('([{'.includes(mark)) open.push({ start: index, parts: [], partAt: index + 1 })
-    else if (inner !== undefined) {
-      const text = code.slice(inner.partAt, index).trimStart()
-      if (text !== '') inner.parts.push({ at: index - text.length, text: text.trimEnd() })
-      inner.partAt = index + 1
-      if (mark !== ',') open.pop()
-      if (mark === ')') found.push({ start: inner.start, end: index, parts: inner.parts })
-    }
-  }
-  return found
+/** Whether the node is a function with a rest parameter of this name. */
+function hasRest(node: Node, name: string): boolean {
+  const rest = 'params' in node ? node.params.at(-1) : undefined
+  return rest?.type === 'RestElement' && rest.argument.type === 'Identifier' && rest.argument.name === name
 }
 
-/** A rest parameter has a type, or a body follows it. */
-function declaresRest(code: string, { end, parts }: Parentheses): boolean {
-  const rest = parts.find(({ text }) => text.startsWith('...'))
-  return (
-    rest !== undefined && (/^\.\.\.(\w+|\[.*\]):/s.test(rest.text) || /^ (=>|\{)/.test(code.slice(end + 1, end + 4)))
-  )
+function contains(outer: Node, inner: Node): boolean {
+  const [[start, end], [at]] = [spanOf(outer), spanOf(inner)]
+  return start <= at && at < end
 }
 
-/** The formatter indents the body of a function further than the line on which its parameters end. */
-function hasRestAt(code: string, { end, parts }: Parentheses, name: string, at: number): boolean {
-  if (at < end || !parts.some(({ text }) => /^\.\.\.(\w+)/.exec(text)?.[1] === name)) return false
-  const [head = '', ...body] = code.slice(code.lastIndexOf('\n', end) + 1, at + 1).split('\n')
-  return body.every((line) => line.trim() === '' || line.search(/\S/) > head.search(/\S/))
-}
-
-/** The lists whose items become arguments of the call. */
-function listsOf(code: string, { start, parts }: Parentheses): readonly Argument[] {
-  const [, reflection, method] = listTaker.exec(code.slice(Math.max(start - 30, 0), start)) ?? []
+/** The lists whose items become arguments, if the node is a call. */
+function listsOf(node: Node, textOf: (node: Node) => string): readonly Node[] {
+  if (node.type !== 'CallExpression' && node.type !== 'OptionalCallExpression' && node.type !== 'NewExpression')
+    return []
+  const { callee, arguments: parts } = node
+  const [, reflection, method] = listTaker.exec(textOf(callee).slice(-30)) ?? []
   if (reflection === 'apply') return parts.slice(2, 3)
-  const isApply =
-    method !== undefined && (variadic.test(method) || /^(this|null|undefined)$/.test(parts[0]?.text ?? ''))
-  if (reflection === 'construct' || isApply) return parts.slice(1, 2)
-  return parts.filter(({ text }) => text.startsWith('...')).map(({ at, text }) => ({ at, text: text.slice(3) }))
+  const hasReceiver = parts[0] !== undefined && /^(this|null|undefined)$/.test(textOf(parts[0]))
+  if (reflection === 'construct' || (method !== undefined && (variadic.test(method) || hasReceiver)))
+    return parts.slice(1, 2)
+  return parts.flatMap((part) => (part.type === 'SpreadElement' ? part.argument : []))
 }

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { checkSpreads } from '../../../scripts/check-imports/spreads.ts'
+import { checkSpreads, exportedLists } from '../../../scripts/check-imports/spreads.ts'
 import { largestOf, pushAll, smallestOf } from '../../../src/common/lists.ts'
 
 function refusedLines(source: string, path = 'src/a.ts'): readonly number[] {
   const other = { path: 'src/b.ts', source: "export const states = ['a'] as const\nexport const names = []" }
-  return checkSpreads([{ path, source }, other]).map(({ line }) => line)
+  return checkSpreads({ path, source }, exportedLists([other])).map(({ line }) => line)
 }
 
 test('a list of unknown length is refused as the arguments of any call', () => {
