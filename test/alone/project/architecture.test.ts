@@ -373,6 +373,9 @@ describe('readImports returns the imports of', () => {
     ["// import { a } from 'x'", ''],
     ['const a = `import { b } from "x"`', ''],
     ['const a = import.meta.url', ''],
+    ["type A = import('x').A", 'x value *'],
+    ['class A { #import(a) { this.#import(a) } }', ''],
+    ["const a = <p>it's</p>; import { a } from 'x' // it's", 'x value a'],
   ]
   for (const [source, read] of cases) {
     it(source, () => {
