@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
+import { hostname } from 'node:os'
 import { type TestContext, test } from 'node:test'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { deferred } from '../../../../../src/js/client/calls/waiting.ts'
@@ -29,7 +30,9 @@ async function start(t: TestContext, options: ClientOptions = {}, clockAheadMs =
       if (path !== '/v1/sessions') return ok({})
       return (response) => {
         streams.push(response.writeHead(200, { 'content-type': 'text/event-stream' }))
-        send('session', { id: 's', pings: query.pings === 'true', nowMs: monotonicMs() - 1 + clockAheadMs })
+        const clocks = { nowMs: monotonicMs() - 1 + clockAheadMs, unixMs: Date.now() }
+        const clientPort = response.socket?.remotePort ?? null
+        send('session', { id: 's', pings: query.pings === 'true', ...clocks, host: hostname(), clientPort })
         if (query.session === undefined) send('synced', { locks: [], jobs: [] })
       }
     },
