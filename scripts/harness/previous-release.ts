@@ -1,4 +1,4 @@
-// Builds an earlier release, or another earlier commit, from the history of this repository. All processes share one
+// Builds the previous release, or another earlier commit, from the history of this repository. All processes share one
 // build of each commit, and `npm ci` removes it.
 
 import { execFile, execFileSync } from 'node:child_process'
@@ -8,11 +8,10 @@ import { cp, mkdir, mkdtemp, readFile, rename, rm, symlink } from 'node:fs/promi
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { newestVersion } from '../../src/common/cluster-version.ts'
 import { compiledDirectory, project } from '../build/compile.ts'
-import { oldestRelease, type ReleaseName, releases } from '../release/list.ts'
+import { previousRelease, type ReleaseName, releases } from '../release/list.ts'
 
-export { oldestRelease, previousRelease, versionOfRelease } from '../release/list.ts'
+export { previousRelease, versionOfRelease } from '../release/list.ts'
 
 const run = promisify(execFile)
 
@@ -23,28 +22,14 @@ export interface Release {
   readonly program: string
 }
 
-/** Why earlier releases cannot be built, or false. A copy of the repository without its history lacks their commits. */
+/** Why the previous release cannot be built, or false. A copy of the repository without its history lacks the commit. */
 export function whyNoPreviousRelease(): string | false {
-  return oldestCommit() === '' && `needs release ${oldestRelease} in the history`
+  return commitOfRelease(previousRelease) === '' && `needs release ${previousRelease} in the history`
 }
 
-/** This and the next three functions return an empty text when the history lacks the commit. */
+/** Returns an empty text when the history lacks the commit. */
 export function commitOfRelease(name: ReleaseName): string {
   return inHistory(releases.find(({ version }) => version === name)?.commit)
-}
-
-export function oldestCommit(): string {
-  return commitOfRelease(oldestRelease)
-}
-
-/** The first listed commit with this cluster version. */
-export function releaseOf(clusterVersion: number): string {
-  return inHistory(releases.find((release) => release.clusterVersion === clusterVersion)?.commit)
-}
-
-/** The release of the cluster version before the newest one. Unlike release 0.4, it has jobs and locks. */
-export function previousClusterVersion(): string {
-  return releaseOf(newestVersion - 1)
 }
 
 /** Returns the whole hash, or an empty text when there is no such commit, or no repository. */
@@ -59,7 +44,7 @@ export function inHistory(revision: string | undefined): string {
 }
 
 /** Returns the shared build of the commit. If two processes lack it at once, both build, and the first result stays. */
-export async function buildPreviousRelease(revision = oldestCommit()): Promise<Release> {
+export async function buildPreviousRelease(revision = commitOfRelease(previousRelease)): Promise<Release> {
   const commit = inHistory(revision)
   if (commit === '') throw new Error('Cannot find the earlier commit: use a clone with the whole history')
   const directory = join(compiledDirectory, 'releases', `${commit}-${await digestOfPackages()}`)

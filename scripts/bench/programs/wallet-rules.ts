@@ -29,9 +29,8 @@ const commands = {
   },
 }
 
-/** The library of release 0.6 refuses the option `atomic`, even when it is false. */
 export function definitionOf(isAtomic: boolean) {
-  return { ...(isAtomic && { atomic: true }), state: (): State => ({ wallets: new Map() }), commands }
+  return { atomic: isAtomic, state: (): State => ({ wallets: new Map() }), commands }
 }
 
 /** The arguments of the calls of `open` that create this many wallets. */

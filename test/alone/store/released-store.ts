@@ -1,12 +1,12 @@
-// The store of release 0.5.0, compiled from the history of this repository. It needs only a few folders of the source,
-// so this takes a fraction of the time of a whole build.
+// The store of the previous release, compiled from the history of this repository. It needs only the source, so
+// this takes a fraction of the time of a whole build.
 
 import { mkdtemp, rm } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { build } from 'esbuild'
-import { commitOfRelease, extract } from '../../../scripts/harness/previous-release.ts'
+import { commitOfRelease, extract, previousRelease } from '../../../scripts/harness/previous-release.ts'
 import type { Store } from '../../../src/server/store/store.ts'
 
 export type ReleasedStore = Pick<Store, 'apply' | 'isDue' | 'sizeBytes'>
@@ -18,18 +18,13 @@ export interface ReleasedKit {
 }
 
 /** These are the paths within that release. */
-const kit = 'test/store/store-kit.ts'
-const sources = [kit, 'test/entries.ts', 'src/store', 'src/raft', 'src/json', 'src/storage', ':(glob)src/*.ts']
-
-/** Why the store cannot be loaded, or false. */
-export function whyNoReleasedStore(): string | false {
-  return commitOfRelease('0.5.0') === '' && 'needs release 0.5.0 in the history'
-}
+const kit = 'test/tools/store/store-kit.ts'
+const sources = [kit, 'test/tools/entries.ts', 'src', 'package.json']
 
 export async function loadReleasedKit(): Promise<ReleasedKit> {
   const directory = await mkdtemp(join(tmpdir(), 'raft-released-store-'))
   try {
-    await extract(commitOfRelease('0.5.0'), directory, sources)
+    await extract(commitOfRelease(previousRelease), directory, sources)
     const outfile = join(directory, 'kit.cjs')
     await build({ entryPoints: [join(directory, kit)], outfile, bundle: true, platform: 'node', logLevel: 'error' })
     return createRequire(outfile)(outfile)

@@ -1,5 +1,5 @@
-// An atomic program and its log, for the library of release 0.7. After a change of this file or of random-commands.ts,
-// run record-atomic.ts.
+// An atomic program and its log, from which the library of release 0.7 has written atomic-log.jsonl. Never change the
+// program.
 
 import { crc32 } from 'node:zlib'
 import { Random } from '../../../sim/world/random.ts'
@@ -34,8 +34,4 @@ export const program = {
   atomic: true,
   state: () => ({ any: {}, rows: Array.from({ length: 60 }, (_, id) => ({ id, tags: [] })) }),
   commands,
-}
-
-export function commandAt(index: number) {
-  return { call: index % 2 === 0 ? 'any' : 'splice', args: index }
 }

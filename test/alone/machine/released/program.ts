@@ -1,5 +1,5 @@
-// A program for the library of release 0.6. It relies on all that an atomic machine does differently. After a change of
-// this file, run record.ts.
+// The program with which the library of release 0.6 has written log.jsonl. It relies on all that an atomic machine does
+// differently. Never change it.
 
 function allKinds() {
   return {

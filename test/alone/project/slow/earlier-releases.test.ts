@@ -8,7 +8,6 @@ import {
   buildPreviousRelease,
   commitOfRelease,
   previousRelease,
-  releaseOf,
   whyNoPreviousRelease,
 } from '../../../../scripts/harness/previous-release.ts'
 import { namedReleases } from '../../../../scripts/release/list.ts'
@@ -19,7 +18,6 @@ const output = (program: string, ...words: string[]) => execFileSync(program, wo
 test('the commit of each listed release has its version', { skip }, () => {
   for (const { version } of namedReleases)
     assert.equal(JSON.parse(output('git', 'show', `${commitOfRelease(version)}:package.json`)).version, version)
-  assert.equal(releaseOf(14), commitOfRelease('0.10.0'), 'of two releases, the first stands for the cluster version')
 })
 
 test('callers at the same time and later get one build of a commit, however they name it', { skip }, async () => {

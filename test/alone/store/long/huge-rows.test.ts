@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { constants } from 'node:buffer'
 import { test } from 'node:test'
-import { versionOfRelease } from '../../../../scripts/harness/previous-release.ts'
+import { versionOfRelease } from '../../../../scripts/release/list.ts'
 import { maxAwaitedMessages, maxStepNameLength, maxWaits } from '../../../../src/common/workflow.ts'
 import { maxRowBytes, maxRowLength, textOfRow } from '../../../../src/server/store/row-text.ts'
 import { decodeStore, encodeStore } from '../../../../src/server/store/snapshot.ts'

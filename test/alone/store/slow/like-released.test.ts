@@ -1,13 +1,13 @@
-// During an upgrade, nodes of two releases apply the same entries. So at the cluster versions that release 0.5.0 knows,
-// this store must do exactly what the store of that release does. Digests are left out, because that release gives
-// equal stores different digests when a job has hundreds of steps.
+// During an upgrade, nodes of two releases apply the same entries, and a node replays the logs of all earlier cluster
+// versions. So this store must do exactly what the store of the previous release does.
 //
 // `LOGS=5000 npm test -- like-released` runs longer. `SEED=123 LOGS=1` replays the log that a failure names.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { versionOfRelease } from '../../../../scripts/harness/previous-release.ts'
+import { whyNoPreviousRelease } from '../../../../scripts/harness/previous-release.ts'
 import { testSeed } from '../../../../scripts/harness/test-seed.ts'
+import { floorVersion, since } from '../../../../src/common/cluster-version.ts'
 import type { Entry } from '../../../../src/server/raft/entry.ts'
 import type { TableCommand } from '../../../../src/server/store/commands/table-command.ts'
 import type { JobChange, Publication } from '../../../../src/server/store/jobs/queues.ts'
@@ -17,7 +17,7 @@ import { DrivenStore } from '../../../tools/store/driven-store.ts'
 import { randomCommand, randomJobCommand } from '../../../tools/store/random-commands.ts'
 import { textOf } from '../../../tools/store/store-kit.ts'
 import { Reached } from '../reached.ts'
-import { loadReleasedKit, type ReleasedKit, whyNoReleasedStore } from '../released-store.ts'
+import { loadReleasedKit, type ReleasedKit } from '../released-store.ts'
 
 const firstSeed = Number(process.env.SEED ?? testSeed)
 const leastLogs = Number(process.env.LOGS ?? 12)
@@ -28,13 +28,15 @@ const entriesPerSnapshot = 40
 
 /** The version of a log, and the version after an upgrade in its middle. */
 const versions = [
-  [versionOfRelease['0.5.0'] - 1, versionOfRelease['0.5.0'] - 1],
-  [versionOfRelease['0.5.0'] - 1, versionOfRelease['0.5.0']],
-  ...Array.from({ length: 6 }, () => [versionOfRelease['0.5.0'], versionOfRelease['0.5.0']] as const),
+  [since.jobDetails - 1, since.jobDetails - 1],
+  [since.jobDetails - 1, floorVersion],
+  [since.jobDetails, since.jobDetails],
+  [since.jobDetails, floorVersion],
+  ...Array.from({ length: 4 }, () => [floorVersion, floorVersion] as const),
 ] as const
 
-test('random entries give the same results and snapshots as on the store of release 0.5.0', {
-  skip: whyNoReleasedStore(),
+test('random entries give the same results and snapshots as on the store of the previous release', {
+  skip: whyNoPreviousRelease(),
 }, async (t) => {
   t.diagnostic(`SEED=${firstSeed}`)
   const released = await loadReleasedKit()

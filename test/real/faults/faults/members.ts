@@ -86,7 +86,7 @@ export const upgrade: Fault = {
   name: 'upgrade',
   group: 'members',
   needs: ['previous release'],
-  // The other receivers need features that the previous release lacks.
+  // The applications have this checkout's library, and only its hooks must work with a node of the previous release.
   receivers: ['hooks'],
   async run({ cluster, drawn, program, tell, last }) {
     for (const machine of drawn) {

@@ -2,7 +2,6 @@
 // schedule. Each lane pauses between its calls. After a message from its parent, the process only works on jobs.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { newestVersion } from '../../../../src/common/cluster-version.ts'
 import { type Client, ConditionFailedError, createClient, SidecarError } from '../../../../src/js/client/client.ts'
 import type { Version } from '../history.ts'
 import {
@@ -210,9 +209,7 @@ async function untilMachineHasBegun(): Promise<void> {
   while (!(await probe())) await pause(250)
 }
 
-/** A cluster of release 0.4 has only keys and commands. */
 async function coordinate(): Promise<void> {
-  while (((await raft.status().catch(() => null))?.clusterVersion ?? 0) < newestVersion) await pause(250)
   while ((await configure()) === undefined) await pause(250)
   work()
   workWithEffects(raft, stopOnSignals)

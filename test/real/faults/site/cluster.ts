@@ -1,7 +1,6 @@
 // The machines of a run, and what their operator does: add, remove and replace members, and wait for the cluster.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { newestVersion } from '../../../../src/common/cluster-version.ts'
 import type { Status } from '../../../../src/js/client/client.ts'
 import { messageOf } from '../../../../src/server/base/errors.ts'
 import { machineMs } from '../../../tools/cluster/scenarios/actor-messages.ts'
@@ -42,7 +41,6 @@ export class Cluster {
   leader: Machine | null = null
   readonly #log: Site['log']
   readonly #problems = new Map<Machine, string>()
-  #isUpgraded = false
   #term = 0
   #equalIndex = 0
 
@@ -177,11 +175,8 @@ export class Cluster {
     await this.untilReady(machine)
   }
 
-  #recordProblems(machine: Machine, { problems, diagnosis, clusterVersion }: Status, askedMs: number): void {
-    // The previous release promises nothing about its status.
-    this.#isUpgraded ||= clusterVersion === newestVersion
-    if (this.#isUpgraded)
-      this.history.record('status', machine.id, { askedMs, problems: problems.map(({ name }) => name) })
+  #recordProblems(machine: Machine, { problems, diagnosis }: Status, askedMs: number): void {
+    this.history.record('status', machine.id, { askedMs, problems: problems.map(({ name }) => name) })
     const names = problems.map(({ name }) => name).join(', ')
     if (this.#problems.get(machine) !== names) this.#log(machine.id, 'status', `[${names}] ${diagnosis}`)
     this.#problems.set(machine, names)

@@ -1,4 +1,5 @@
-// Users have copied the examples of release 0.11.0, whose comments.mjs refuses a probe. Both must work unchanged.
+// Users have copied the examples of the previous release. Its cache must work unchanged. rolling-upgrade.test.ts has
+// its listener with a database.
 
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
@@ -6,19 +7,23 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { project } from '../../../../scripts/build/compile.ts'
 import { freePorts } from '../../../../scripts/harness/ports.ts'
-import { commitOfRelease, extract, whyNoPreviousRelease } from '../../../../scripts/harness/previous-release.ts'
+import {
+  commitOfRelease,
+  extract,
+  previousRelease,
+  whyNoPreviousRelease,
+} from '../../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../../../scripts/harness/processes.ts'
 import { Subprocess } from '../../../../scripts/harness/subprocess.ts'
 import { until } from '../../../../scripts/harness/until.ts'
-import { startPostgresql, whyNoPostgresql } from '../../../tools/apps/recipes/postgresql-server.ts'
 import { secret } from '../../../tools/apps/recipes/recipe-cluster.ts'
 import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
 import { command } from '../../../tools/cluster/command.ts'
 
-const release = commitOfRelease('0.11.0')
+const release = commitOfRelease(previousRelease)
 
 /** Runs the example beside a node with the settings that the manual of that release gives. */
-async function startReleased(t: TestContext, name: string, variables: object = {}) {
+async function startReleased(t: TestContext, name: string) {
   const directory = await temporaryDirectory(t)
   await extract(release, directory, [`docs/examples/${name}`])
   const program = await readFile(join(directory, 'docs/examples', name), 'utf8')
@@ -30,7 +35,7 @@ async function startReleased(t: TestContext, name: string, variables: object = {
   const node = await cluster.leader()
   const application = new Subprocess(name)
   t.after(() => application.stop())
-  const env = { ...variables, RAFT_SIDECAR_URL: node.apiUrl, PORT: String(port), APP_SECRET: secret }
+  const env = { RAFT_SIDECAR_URL: node.apiUrl, PORT: String(port), APP_SECRET: secret }
   application.run([process.execPath, '--input-type=module', '--eval', program], { cwd: project, env })
 
   /** Retries until the answer is a 2xx, and returns its text. */
@@ -52,17 +57,5 @@ test('the released cache drops its page', { skip: whyNoPreviousRelease() }, asyn
   const cached = await call('/pages/home')
   await call('/pages/home', { method: 'DELETE' })
   await until('the page to be dropped', async () => (await call('/pages/home')) !== cached)
-  await assertDelivered()
-})
-
-test('the released comments store a comment once', { skip: whyNoPreviousRelease() || whyNoPostgresql }, async (t) => {
-  const database = await startPostgresql(t)
-  const { call, assertDelivered } = await startReleased(t, 'comments.mjs', database.env)
-  assert.equal(await call('/comments/home'), '[]')
-  const headers = { 'content-type': 'application/json', 'idempotency-key': 'first' }
-  const write = () => call('/comments/home', { method: 'POST', headers, body: '{"text":"Hello"}' })
-  const { id } = JSON.parse(await write())
-  await write()
-  assert.deepEqual(JSON.parse(await call('/comments/home')), [{ id, text: 'Hello' }])
   await assertDelivered()
 })

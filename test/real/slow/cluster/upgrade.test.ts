@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { sidecarProgram } from '../../../../scripts/build/compile.ts'
-import { oldestCommit, whyNoPreviousRelease } from '../../../../scripts/harness/previous-release.ts'
+import { whyNoPreviousRelease } from '../../../../scripts/harness/previous-release.ts'
 import type { ClusterProcesses, SidecarProcess } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { command } from '../../../tools/cluster/command.ts'
@@ -20,13 +20,13 @@ const often = { SNAPSHOT_THRESHOLD: '30', MAX_LOG_ENTRIES: '10', SEGMENT_BYTES: 
 test('a cluster is upgraded node by node under load, can go back before that, and loses nothing', {
   skip: whyNoPreviousRelease(),
 }, async (t) => {
-  const stage = await Stage.start({ firstCommit: oldestCommit, env: often })
+  const stage = await Stage.start({ beginsWithPrevious: true, env: often })
   t.after(() => stage.close())
   const { cluster } = stage
   const previous = stage.previous ?? assert.fail()
   const [here, there] = await stage.ranked()
-  // The sidecar of this client changes its release three times. The client's writes of keys need cluster version 9.
-  const caller = stage.actor(here, { type: 'caller', lanes: 8, pauseMs: 200, onlyCommands: true })
+  // The sidecar of this client changes its release three times.
+  const caller = stage.actor(here, { type: 'caller', lanes: 8, pauseMs: 200 })
   await caller.said('ready')
   const workload = new Workload(cluster, 'upgrade').start()
 
@@ -38,16 +38,16 @@ test('a cluster is upgraded node by node under load, can go back before that, an
       const leader = await cluster.leader()
       return leader.id === first.id || (await command(leader, 'transfer', first.id)).exitCode === 0 ? true : null
     })
-    await assertUpgradePending(first)
     await restart(cluster, second, previous.program)
     await restart(cluster, first, previous.program)
   })
 
-  await t.test('the nodes are upgraded one after another, the leader last', async () => {
+  await t.test('the nodes are upgraded one after another, and one can go back before the last', async () => {
     const leader = await cluster.leader()
     const followers = cluster.sidecars.filter(({ id }) => id !== leader.id)
     for (const sidecar of followers) await restart(cluster, sidecar)
-    for (const sidecar of followers) await assertUpgradePending(sidecar)
+    for (const program of [previous.program, sidecarProgram])
+      await restart(cluster, followers[0] ?? assert.fail(), program)
     await restart(cluster, leader)
     await stage.upgraded()
   })
@@ -67,24 +67,6 @@ test('a cluster is upgraded node by node under load, can go back before that, an
   }
   stage.assertNoCrash()
 })
-
-/** The previous release could not read the entries of these requests. */
-async function assertUpgradePending({ apiUrl }: SidecarProcess): Promise<void> {
-  for (const [method, path, body] of [
-    ['PUT', 'kv/a?ttl=1m', '1'],
-    ['POST', 'transactions', '{"then":[{"set":"a","value":1}]}'],
-    ['POST', 'jobs/mails', '1'],
-    ['PUT', 'queues/mails', '{"paused":true}'],
-    ['PUT', 'schedules/beat', '{"every":"1s","command":1}'],
-    ['POST', 'sessions', null],
-    ['POST', 'locks/reports', null],
-  ] as const) {
-    const headers = body === null ? { accept: 'text/event-stream' } : { 'content-type': 'application/json' }
-    const response = await fetch(`${apiUrl}/v1/${path}`, { method, headers, body })
-    assert.equal(response.status, 503, path)
-    assert.equal(((await response.json()) as { code: string }).code, 'upgrade-pending', path)
-  }
-}
 
 /** Starts the node again, with this release or the given one, when it needs a snapshot of the leader. */
 async function restart(cluster: ClusterProcesses, sidecar: SidecarProcess, program = sidecarProgram): Promise<void> {

@@ -23,20 +23,15 @@ export class Stage extends ApplicationCluster<Deployment> {
   /** What the instances have told `onError`. */
   readonly errors: unknown[] = []
 
-  /** Starts the sidecars, and no instance. `program` is that of another release. */
-  static async start(
-    size = 1,
-    env: Readonly<Record<string, string>> = {},
-    founders = size,
-    program?: string,
-  ): Promise<Stage> {
+  /** Starts the sidecars, and no instance. */
+  static async start(size = 1, env: Readonly<Record<string, string>> = {}, founders = size): Promise<Stage> {
     const nodes = await prepareNodes({
       size,
       founders,
       env: (_, { statusPort }) => ({ STATUS_LISTEN: `127.0.0.1:${statusPort}`, ...env }),
       application: () => new Deployment(),
     })
-    return await new Stage(nodes).open(({ clusterVersion }) => clusterVersion >= since.instances, program)
+    return await new Stage(nodes).open(({ clusterVersion }) => clusterVersion >= since.instances)
   }
 
   /** Where an instance finds this sidecar, where it must listen, and the secret of both. */

@@ -22,7 +22,7 @@ export type Part =
   /** Runs the handlers of order-handlers.ts. */
   | { readonly type: 'shop' }
   /** Makes this many calls at a time until the order `finish`. */
-  | { readonly type: 'caller'; readonly lanes: number; readonly pauseMs?: number; readonly onlyCommands?: true }
+  | { readonly type: 'caller'; readonly lanes: number; readonly pauseMs?: number }
 
 export type Order = { readonly type: 'finish' } | { readonly type: 'block'; readonly ms: number }
 

@@ -55,13 +55,13 @@ async function work({ queue, slots, waits, receipts }: Extract<Part, { type: 'wo
 }
 
 /** Each lane makes one call at a time, and counts its writes. Even lanes propose, and odd lanes use a key. */
-async function call(lanes: number, pauseMs = 0, onlyCommands = false): Promise<void> {
+async function call(lanes: number, pauseMs = 0): Promise<void> {
   let isFinished = false
   void finished.then(() => {
     isFinished = true
   })
   const counts = Array.from({ length: lanes }, async (_, lane) => {
-    const write = onlyCommands || lane % 2 === 0 ? proposer(lane) : keyWriter(`lane/${lane}`)
+    const write = lane % 2 === 0 ? proposer(lane) : keyWriter(`lane/${lane}`)
     let count = 0
     while (!isFinished) {
       await write(++count)
@@ -90,7 +90,7 @@ function keyWriter(key: string) {
 
 if (part.type === 'holder') await hold(part.lock)
 else if (part.type === 'worker') await work(part)
-else if (part.type === 'caller') await call(part.lanes, part.pauseMs, part.onlyCommands)
+else if (part.type === 'caller') await call(part.lanes, part.pauseMs)
 else if (part.type === 'bullmq') {
   // The other parts start more quickly without BullMQ.
   const { runBullMqWorkers } = await import('./bullmq-workers.ts')

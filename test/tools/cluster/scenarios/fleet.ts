@@ -20,23 +20,23 @@ class Traffic {
   #isStopping = false
   readonly #running: Promise<void>
 
-  constructor(node: StageNode, lane: number, works: boolean) {
+  constructor(node: StageNode, lane: number) {
     this.node = node
     this.lane = lane
-    if (works) node.client.queue('fleet').work(async () => node.id, { slots: 2, onError: () => {} })
-    this.#running = this.#run(works).catch((error: unknown) => {
+    node.client.queue('fleet').work(async () => node.id, { slots: 2, onError: () => {} })
+    this.#running = this.#run().catch((error: unknown) => {
       if (!this.hasVanished) this.failure = error
     })
   }
 
-  async #run(addsJobs: boolean): Promise<void> {
+  async #run(): Promise<void> {
     const { client } = this.node
     while (!this.#isStopping) {
       assert.deepEqual((await client.propose(this.lane, patient)).result, [this.lane, this.count + 1])
       this.count++
       await client.kv.set(`lane/${this.lane}`, this.count, patient)
       assert.equal((await client.kv.get(`lane/${this.lane}`, patient))?.value, this.count)
-      if (addsJobs) this.jobs.push((await client.queue('fleet').add(this.count, patient)).id)
+      this.jobs.push((await client.queue('fleet').add(this.count, patient)).id)
       await pause(pauseMs)
     }
   }
@@ -49,12 +49,10 @@ class Traffic {
 
 class Fleet {
   readonly #stage: Stage
-  readonly #works: boolean
   readonly #all: Traffic[] = []
 
-  constructor(stage: Stage, works: boolean) {
+  constructor(stage: Stage) {
     this.#stage = stage
-    this.#works = works
     for (const node of stage.nodes) this.#add(node)
   }
 
@@ -63,12 +61,12 @@ class Fleet {
   }
 
   #add(node: StageNode): void {
-    this.#all.push(new Traffic(node, this.#all.length, this.#works))
+    this.#all.push(new Traffic(node, this.#all.length))
   }
 
-  async growTo(size: number, program?: string): Promise<void> {
+  async growTo(size: number): Promise<void> {
     const through = this.present.map(({ node }) => node)
-    const joining = Array.from({ length: size - through.length }, () => this.#stage.join(through, program))
+    const joining = Array.from({ length: size - through.length }, () => this.#stage.join(through))
     for (const node of await Promise.all(joining)) this.#add(node)
   }
 
@@ -121,11 +119,11 @@ class Fleet {
       assert.deepEqual(node.application.state.counts, first.node.application.state.counts)
     }
     const jobs = this.#all.flatMap((traffic) => traffic.jobs)
-    if (this.#works) await assertFinishedOnce(first.node, jobs)
+    await assertFinishedOnce(first.node, jobs)
     return [
       { name: 'machines that vanished', value: this.#all.length - this.present.length },
       { name: 'commands, each once on every node', value: this.#all.reduce((sum, { count }) => sum + count, 0) },
-      ...(this.#works ? [{ name: 'jobs, each finished once', value: jobs.length }] : []),
+      { name: 'jobs, each finished once', value: jobs.length },
     ]
   }
 }
@@ -146,7 +144,7 @@ async function assertFinishedOnce({ client }: StageNode, ids: readonly string[])
 
 /** In each round, the fleet grows to `size`. Then all machines but three vanish, with two voters at a time. */
 export async function scale(stage: Stage, size: number, rounds: number): Promise<Figure[]> {
-  const fleet = new Fleet(stage, true)
+  const fleet = new Fleet(stage)
   let slowestMs = 0
   for (let round = 0; round < rounds; round++) {
     await fleet.growTo(size)
@@ -172,22 +170,4 @@ export async function scale(stage: Stage, size: number, rounds: number): Promise
     ...(await fleet.finish()),
     { name: 'longest time until all voters worked again, in s', value: slowestMs / 1000 },
   ]
-}
-
-/** The stage runs the previous release, in which every node that joins becomes a voter. */
-export async function upgradeTenVoters(stage: Stage): Promise<Figure[]> {
-  const { cluster } = stage
-  const fleet = new Fleet(stage, false)
-  await fleet.growTo(10, stage.previous?.program)
-  await fleet.voters(10)
-  for (const { node } of fleet.present) {
-    await fleet.isServing()
-    await cluster.kill(node.id, 'SIGTERM')
-    cluster.start(node.id)
-    await cluster.caughtUp(node.id)
-  }
-  const upgradedMs = performance.now()
-  await fleet.voters(5)
-  const seconds = (performance.now() - upgradedMs) / 1000
-  return [...(await fleet.finish()), { name: 'time from the last upgrade until five voted, in s', value: seconds }]
 }

@@ -1,9 +1,8 @@
 // The scenarios of `npm run test:faults -- --only NAME`. scenarios.test.ts has their short forms.
 
-import { oldestCommit, previousClusterVersion } from '../../../../scripts/harness/previous-release.ts'
 import { bullMqUnderKills, runningBullMqJob } from './bullmq.ts'
 import { callUnderKills } from './calls.ts'
-import { scale, upgradeTenVoters } from './fleet.ts'
+import { scale } from './fleet.ts'
 import { jobsDuring, jobsUnderKills } from './jobs.ts'
 import { keepsJobs } from './kept-jobs.ts'
 import { ordersUnderKills } from './orders.ts'
@@ -55,18 +54,9 @@ export const scenarios: ReadonlyMap<string, Scenario> = new Map(
       run: restartUnderContests,
     },
     'rolling-upgrade': {
-      claim: 'a rolling upgrade to the newest cluster version ends no lock and repeats no job, under load',
-      firstCommit: previousClusterVersion,
-      run: (stage) =>
-        keepsJobs(stage, () =>
-          jobsDuring(stage, async () => {
-            const version = async () => (await stage.nodes[0].client.status()).clusterVersion
-            const before = await version()
-            const figures = await restartUnderContests(stage)
-            await stage.upgraded()
-            return [{ name: 'cluster version', value: `${before}, then ${await version()}` }, ...figures]
-          }),
-        ),
+      claim: 'a rolling upgrade from the previous release ends no lock and repeats no job, under load',
+      beginsWithPrevious: true,
+      run: (stage) => keepsJobs(stage, () => jobsDuring(stage, () => restartUnderContests(stage))),
     },
     schedule: {
       claim: 'a command every second enters the log once per due time, while leaders are killed',
@@ -95,12 +85,6 @@ export const scenarios: ReadonlyMap<string, Scenario> = new Map(
       claim: 'a fleet scales from 3 to 15 machines and back three times, with machines that vanish, and loses nothing',
       spares: 36,
       run: (stage) => scale(stage, 15, 3),
-    },
-    'ten-voters': {
-      claim: 'a cluster of the previous release with ten voters shrinks to five when it is upgraded',
-      firstCommit: oldestCommit,
-      spares: 7,
-      run: upgradeTenVoters,
     },
     soak: {
       claim: '256 calls at a time through one client take effect exactly once',

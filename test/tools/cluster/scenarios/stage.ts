@@ -21,8 +21,8 @@ export interface Figure {
 export interface StageOptions {
   /** Peers talk through relays, which `cutOff` needs. */
   readonly hasRelays?: boolean
-  /** Finds the commit with which the sidecars begin. Default: this checkout. */
-  readonly firstCommit?: () => string
+  /** The sidecars begin with the previous release, and `restart` upgrades them. */
+  readonly beginsWithPrevious?: boolean
   /** Number of nodes that can `join`. */
   readonly spares?: number
   readonly env?: Readonly<Record<string, string>>
@@ -38,8 +38,8 @@ export class Stage extends ApplicationCluster<Tally> {
   readonly #actors: Actor[] = []
   readonly #killActors = () => Promise.all(this.#actors.map((actor) => actor.kill()))
 
-  static async start({ hasRelays, firstCommit, spares = 0, env }: StageOptions = {}): Promise<Stage> {
-    const previous = firstCommit ? await buildPreviousRelease(firstCommit()) : null
+  static async start({ hasRelays, beginsWithPrevious, spares = 0, env }: StageOptions = {}): Promise<Stage> {
+    const previous = beginsWithPrevious ? await buildPreviousRelease() : null
     const nodes = await prepareNodes({
       size: 3 + spares,
       founders: 3,
@@ -58,10 +58,10 @@ export class Stage extends ApplicationCluster<Tally> {
   }
 
   /** Starts one more node, in one of three zones, which finds the cluster through these nodes. */
-  async join(through: readonly StageNode[], program?: string): Promise<StageNode> {
+  async join(through: readonly StageNode[]): Promise<StageNode> {
     const node = this.get(`n${++this.#started}`)
     node.sidecar.env = { ...node.sidecar.env, JOIN: through.map(({ sidecar }) => sidecar.peerAddress).join() }
-    await this.start(node.id, program)
+    await this.start(node.id)
     await this.cluster.caughtUp(node.id)
     return node
   }

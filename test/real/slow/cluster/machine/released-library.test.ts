@@ -1,16 +1,20 @@
-// A service moves from an earlier release of the library to this one.
+// A service moves from the previous release of the library to this one.
 
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { before, describe, it } from 'node:test'
+import { it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { build } from 'esbuild'
-import { buildPreviousRelease, commitOfRelease, extract } from '../../../../../scripts/harness/previous-release.ts'
+import {
+  commitOfRelease,
+  extract,
+  previousRelease,
+  whyNoPreviousRelease,
+} from '../../../../../scripts/harness/previous-release.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
-import type { ReleaseName } from '../../../../../scripts/release/list.ts'
 import { defineMachine } from '../../../../../src/js/machine/machine.ts'
 import { ignoreSidecarError, patiently, Stage } from '../../../../tools/cluster/machine/stage.ts'
 
@@ -33,11 +37,11 @@ const wallets = {
 const atomic = defineMachine({ ...wallets, version: 2, atomic: true })
 
 /** A build of the whole release would take longer than the tests. */
-async function loadReleasedLibrary(release: ReleaseName, path: string): Promise<typeof defineMachine> {
+async function loadReleasedLibrary(): Promise<typeof defineMachine> {
   const directory = await mkdtemp(join(tmpdir(), 'raft-released-machine-'))
   try {
-    await extract(commitOfRelease(release), directory, ['src', 'package.json'])
-    const [entry, outfile] = [join(directory, path), join(directory, 'machine.cjs')]
+    await extract(commitOfRelease(previousRelease), directory, ['src', 'package.json'])
+    const [entry, outfile] = [join(directory, 'src/js/machine/machine.ts'), join(directory, 'machine.cjs')]
     await build({ entryPoints: [entry], outfile, bundle: true, platform: 'node', logLevel: 'error' })
     return createRequire(outfile)(outfile).defineMachine
   } finally {
@@ -70,17 +74,12 @@ function digestsOf(stage: Stage) {
   })
 }
 
-function stops(stage: Stage, reason: RegExp) {
-  return Promise.all([
-    stage.reported(reason),
-    stage.shows('n1', 'the reason', ({ problems }) => problems.some(({ what }) => reason.test(what))),
-  ])
-}
+const skip = whyNoPreviousRelease()
 
-it('the library of release 0.9 has the same digests under load, and each reads the snapshots of the other', {
-  skip: commitOfRelease('0.9.0') === '' && 'needs the history',
+it('the previous library has the same digests under load, and each reads the snapshots of the other', {
+  skip,
 }, async (t) => {
-  const defineReleased = await loadReleasedLibrary('0.9.0', 'src/js/machine/machine.ts')
+  const defineReleased = await loadReleasedLibrary()
   const machines = [defineReleased, defineMachine].map((define) => define({ ...wallets, atomic: true }))
   const stage = await Stage.start(2)
   t.after(() => stage.close())
@@ -98,61 +97,36 @@ it('the library of release 0.9 has the same digests under load, and each reads t
   }
 })
 
-describe('the library of release 0.6', {
-  skip: commitOfRelease('0.6.0') === '' && 'needs the history',
-}, () => {
-  let defineReleased: typeof defineMachine
+it('instances of the previous library are replaced by atomic ones, one by one under load', { skip }, async (t) => {
+  const defineReleased = await loadReleasedLibrary()
+  const stage = await Stage.start(3)
+  const loads = new Map<string, () => Promise<void>>()
+  const stopLoads = () => Promise.all([...loads.values()].map((stop) => stop()))
+  t.after(() => Promise.all([stopLoads(), stage.close()]))
+  const outcomes: string[] = []
+  const countOf = (outcome: string) => outcomes.filter((each) => each === outcome).length
+  const awaitMore = (outcome: string, least = countOf(outcome) + 20) => until(outcome, () => countOf(outcome) >= least)
 
-  before(async () => {
-    defineReleased = await loadReleasedLibrary('0.6.0', 'src/machine/machine.ts')
-  })
+  for (const id of stage.ids) loads.set(id, startLoad(await stage.deploy(id, defineReleased(wallets)), outcomes))
+  const instances = []
+  for (const id of stage.ids) {
+    await awaitMore('failed in 1')
+    // The first new instance replays the whole log. The others begin with a snapshot of the old library.
+    if (id !== 'n1') await stage.client(id).snapshot()
+    await loads.get(id)?.()
+    const instance = await stage.deploy(id, atomic)
+    instances.push(instance)
+    loads.set(id, startLoad(instance, outcomes))
+    assert.equal((await digestsOf(stage)).size, 1)
+  }
+  await awaitMore('failed in 2')
+  await stopLoads()
 
-  it('is replaced by atomic instances one by one under load, and then stops at their snapshot', async (t) => {
-    // Later nodes refuse the snapshots of this library, which does not mark their end.
-    const { program } = await buildPreviousRelease(commitOfRelease('0.12.0'))
-    const stage = await Stage.start(3, {}, 3, program)
-    const loads = new Map<string, () => Promise<void>>()
-    const stopLoads = () => Promise.all([...loads.values()].map((stop) => stop()))
-    t.after(() => Promise.all([stopLoads(), stage.close()]))
-    const outcomes: string[] = []
-    const countOf = (outcome: string) => outcomes.filter((each) => each === outcome).length
-    const awaitMore = (outcome: string, least = countOf(outcome) + 20) =>
-      until(outcome, () => countOf(outcome) >= least)
-
-    for (const id of stage.ids) loads.set(id, startLoad(await stage.deploy(id, defineReleased(wallets)), outcomes))
-    const instances = []
-    for (const id of stage.ids) {
-      await awaitMore('failed in 1')
-      // The first new instance replays the whole log. The others begin with a snapshot of the old library.
-      if (id !== 'n1') await stage.client(id).snapshot()
-      await loads.get(id)?.()
-      const instance = await stage.deploy(id, atomic)
-      instances.push(instance)
-      loads.set(id, startLoad(instance, outcomes))
-      assert.equal((await digestsOf(stage)).size, 1)
-    }
-    await awaitMore('failed in 2')
-    await stopLoads()
-
-    assert.deepEqual(new Set(outcomes), new Set(['paid', 'failed in 1', 'failed in 2']))
-    const expected = { ada: -countOf('paid') - countOf('failed in 1'), bob: countOf('paid') }
-    for (const instance of instances)
-      assert.deepEqual(await instance.read(({ cents }) => Object.fromEntries(cents), patiently), expected)
-    assert.deepEqual(await stage.jobs('receipts', expected.bob), Array(expected.bob).fill('bob'))
-    await stage.agrees()
-    for (const id of stage.ids) assert.deepEqual((await stage.client(id).status(patiently)).machine?.findings, [])
-
-    await stage.client().snapshot()
-    // With version 1, it would stop at the version alone.
-    await stage.deploy('n1', defineReleased({ ...wallets, version: 2 }))
-    await stops(stage, /Cannot restore the snapshot: .* from a later release of raft-sidecar/)
-  })
-
-  it('stops at a log that declares atomic commands', async (t) => {
-    const stage = await Stage.start()
-    t.after(() => stage.close())
-    await (await stage.deploy('n1', atomic)).transfer('bob', patiently)
-    await stage.deploy('n1', defineReleased({ ...wallets, version: 2 }))
-    await stops(stage, /lacks the command \(atomic: true, from raft-sidecar 0\.7\)/)
-  })
+  assert.deepEqual(new Set(outcomes), new Set(['paid', 'failed in 1', 'failed in 2']))
+  const expected = { ada: -countOf('paid') - countOf('failed in 1'), bob: countOf('paid') }
+  for (const instance of instances)
+    assert.deepEqual(await instance.read(({ cents }) => Object.fromEntries(cents), patiently), expected)
+  assert.deepEqual(await stage.jobs('receipts', expected.bob), Array(expected.bob).fill('bob'))
+  await stage.agrees()
+  for (const id of stage.ids) assert.deepEqual((await stage.client(id).status(patiently)).machine?.findings, [])
 })

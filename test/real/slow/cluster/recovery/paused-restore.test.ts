@@ -4,23 +4,25 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { buildPreviousRelease, commitOfRelease } from '../../../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses, type Status } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { createClient } from '../../../../../src/js/client/client.ts'
 import { runAt } from '../../../../tools/cli/command-line.ts'
 import { command } from '../../../../tools/cluster/command.ts'
+import { prepareCase } from '../../../../tools/recorded/cases.ts'
 
-test('a restore of a backup of this release can begin paused', (t) => restorePaused(t))
+const beat = { every: '100ms', job: { queue: 'beats' } } as const
 
-for (const name of ['0.6.0', '0.7.0'] as const) {
-  const commit = commitOfRelease(name)
-  const skip = commit === '' && 'needs the history of the repository'
-  test(`a restore of a backup of release ${name} can begin paused`, { skip }, async (t) => {
-    const release = await buildPreviousRelease(commit)
-    await restorePaused(t, release.program)
-  })
-}
+test('a restore of a backup of this release can begin paused', async (t) => {
+  const cluster = await ClusterProcesses.start({ size: 1 })
+  t.after(() => cluster.close())
+  await writeBackup(cluster)
+  await restorePaused(t, cluster)
+})
+
+for (const release of ['0.6', '0.7'])
+  test(`a restore of a backup of release ${release} can begin paused`, async (t) =>
+    restorePaused(t, await prepareCase(t, `${release}-backup-to-pause`)))
 
 test('the status advises a retry only of jobs that have failed since the restore', async (t) => {
   const cluster = await ClusterProcesses.start({ size: 1 })
@@ -62,24 +64,10 @@ test('the status advises a retry only of jobs that have failed since the restore
   await advises(/retry orders --all/, ['show-jobs', 'retry-failed'])
 })
 
-/** `program` writes the backup. */
-async function restorePaused(t: TestContext, program?: string): Promise<void> {
-  const cluster = await ClusterProcesses.prepare({ size: 1 })
-  const sidecar = cluster.start('n1', program)
-  const [old, client] = [createClient({ url: sidecar.apiUrl }), createClient({ url: sidecar.apiUrl })]
-  t.after(() => Promise.allSettled([old.close(), client.close()]).finally(() => cluster.close()))
-  async function ok(...args: string[]): Promise<string> {
-    const { exitCode, stdout, stderr } = await runAt(sidecar.apiUrl, args)
-    assert.equal(exitCode, 0, stderr)
-    return stdout
-  }
-  const beat = { every: '100ms', job: { queue: 'beats' } } as const
-  const lastRuns = async () => {
-    const runs: Record<string, string | null> = {}
-    for await (const { name, last } of client.schedules()) runs[name] = last
-    return runs
-  }
-
+/** The recorded backups were written in the same way. */
+async function writeBackup(cluster: ClusterProcesses): Promise<void> {
+  const sidecar = cluster.get('n1')
+  const old = createClient({ url: sidecar.apiUrl })
   await cluster.serve()
   for (const name of ['mails', 'bills', 'held']) await old.queue(name).add(1, { id: 'old' })
   await old.queue('held').configure({ paused: true })
@@ -93,10 +81,29 @@ async function restorePaused(t: TestContext, program?: string): Promise<void> {
   await old.schedule('beat', beat)
   await old.schedule('tick', { every: '100ms', command: 'tick' })
   await until('the first beat', async () => (await old.queue('beats').info()).waiting > 0)
-  const backup = join(cluster.directory, 'backup')
-  assert.doesNotMatch(await ok('snapshot', backup), /may not show/)
+  await old.close()
+  const { exitCode, stdout, stderr } = await runAt(sidecar.apiUrl, ['snapshot', join(cluster.directory, 'backup')])
+  assert.equal(exitCode, 0, stderr)
+  assert.doesNotMatch(stdout, /may not show/)
   await cluster.kill('n1')
   await rm(sidecar.dataDir, { recursive: true })
+}
+
+async function restorePaused(t: TestContext, cluster: ClusterProcesses): Promise<void> {
+  const sidecar = cluster.get('n1')
+  const backup = join(cluster.directory, 'backup')
+  const client = createClient({ url: sidecar.apiUrl })
+  t.after(() => client.close())
+  async function ok(...args: string[]): Promise<string> {
+    const { exitCode, stdout, stderr } = await runAt(sidecar.apiUrl, args)
+    assert.equal(exitCode, 0, stderr)
+    return stdout
+  }
+  const lastRuns = async () => {
+    const runs: Record<string, string | null> = {}
+    for await (const { name, last } of client.schedules()) runs[name] = last
+    return runs
+  }
 
   const verified = JSON.parse(await ok('verify', backup, '--json'))
   const waiting = Object.fromEntries(
@@ -148,4 +155,5 @@ async function restorePaused(t: TestContext, program?: string): Promise<void> {
   await until('the bill and a beat', async () => ofBackup().length > 1 && (await lastRuns()).beat !== before.beat)
   assert.deepEqual([ofBackup(), (await client.queue('held').info()).settings.paused], [['mails', 'bills'], true])
   assert.doesNotMatch(await ok('why'), /since a restore/)
+  await client.close()
 }

@@ -1,12 +1,8 @@
-// The commands that a restore keeps for listeners stay useful: for a machine that joins late, and for release 0.11.
+// The commands that a restore keeps for listeners stay useful: for a machine that joins late, and after a rollback.
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import {
-  buildPreviousRelease,
-  commitOfRelease,
-  whyNoPreviousRelease,
-} from '../../../../../scripts/harness/previous-release.ts'
+import { buildPreviousRelease, whyNoPreviousRelease } from '../../../../../scripts/harness/previous-release.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { succeed } from '../../../../tools/cluster/backup-operator.ts'
 import { startListenerSite } from '../../../../tools/cluster/listener-site.ts'
@@ -82,17 +78,15 @@ test('the dump of a restored backup fits a later backup, if the only command in 
   await succeed(site.node, 'restore', backup, '--replace', '--dry-run', '--listener-at', `${dump.position}`)
 })
 
-test('release 0.11 opens a restored directory, and delivers its commands', {
+test('the previous release opens a restored directory, and delivers its commands', {
   skip: whyNoPreviousRelease(),
 }, async (t) => {
-  const release = await buildPreviousRelease(commitOfRelease('0.11.0'))
+  const release = await buildPreviousRelease()
   const { site, dump } = await startRestored(t, 1)
   const { cluster, node } = site
   await site.order('d')
   await succeed(node, 'snapshot')
   await cluster.kill('n1', 'SIGTERM')
-  const { APP_WEBHOOK_PROBE: _, ...known } = node.env
-  node.env = known
   site.load(dump)
   cluster.start('n1', release.program)
   await cluster.serve()

@@ -1,0 +1,104 @@
+// Users upgrade their nodes first, so each client of the previous release must work with this node. The clients and
+// their drivers come from the history.
+
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { symlink } from 'node:fs/promises'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { build } from 'esbuild'
+import { project } from '../../../../scripts/build/compile.ts'
+import {
+  commitOfRelease,
+  extract,
+  previousRelease,
+  whyNoPreviousRelease,
+} from '../../../../scripts/harness/previous-release.ts'
+import { go, type Language, pythons, typescript } from '../../../tools/languages/languages.ts'
+import { hour, runStep, savedStep, suspend } from '../../../tools/languages/scenarios/steps.ts'
+import { assertHas, runScenarios, type Scenarios } from '../../../tools/languages/scene.ts'
+
+const drivers = 'test/tools/languages/drivers'
+
+async function prepare({ name }: Language, directory: string): Promise<readonly [string, ...string[]]> {
+  await extract(commitOfRelease(previousRelease), directory, ['src', 'package.json', drivers])
+  const cwd = join(directory, drivers)
+  if (name === 'go') {
+    await promisify(execFile)('go', ['build', '-buildvcs=false', '-o', 'driver', '.'], { cwd: join(cwd, 'go') })
+    return [join(cwd, 'go/driver')]
+  }
+  if (name === 'typescript') {
+    await symlink(join(project, 'node_modules'), join(directory, 'node_modules'))
+    const outfile = join(cwd, 'driver.mjs')
+    await build({
+      entryPoints: [join(cwd, 'driver.ts')],
+      outfile,
+      bundle: true,
+      packages: 'external',
+      platform: 'node',
+      format: 'esm',
+    })
+    return [process.execPath, outfile]
+  }
+  const manner = name.replace('python ', '')
+  return ['env', `PYTHONPATH=${join(directory, 'src/python')}`, 'python3', join(cwd, 'driver.py'), manner]
+}
+
+const scenarios: Scenarios = {
+  async 'the previous release writes keys, and gets the reason of a refusal'(s) {
+    const key = s.name
+    const { modifiedIndex } = await s.call('setKey', { key, value: 1 })
+    await assert.rejects(s.call('setKey', { key, value: 2, ifNoneMatch: true }), { code: 'condition-failed' })
+    const changes = [{ set: key, value: 3 }]
+    assertHas(await s.call('transaction', { conditions: [{ key, modifiedIndex }], changes }), { succeeded: true })
+    assertHas(await s.call('getKey', { key }), { value: 3 })
+  },
+
+  async 'the previous release proposes a repeated command once'(s) {
+    const args = { command: 1, key: s.name, wait: 'committed' }
+    const { index } = await s.call('propose', args)
+    assertHas(await s.call('propose', args), { index })
+  },
+
+  async 'the previous release runs a workflow with a step, a message and a child'(s) {
+    const queue = `${s.name}-children`
+    const paid = { name: 'paid', timeout: hour }
+    const parts = { name: 'parts', jobs: [{ queue, data: 1 }] }
+    const { worker, attempt } = await s.running({}, { version: 1 })
+    await runStep(attempt, 'charge', 990)
+    await suspend(attempt, 'waitFor', paid)
+    await s.queue('send', { id: 'a', name: 'paid', value: 'card' })
+    async function resumed() {
+      const run = await worker.next()
+      assert.equal(await savedStep(run, 'charge'), 990)
+      assertHas(await run.call('waitFor', paid), { received: true, value: 'card' })
+      return run
+    }
+    await suspend(await resumed(), 'children', parts)
+    ;(await s.work({ queue }).next()).end('return', { value: 7 })
+    const last = await resumed()
+    last.end('return', { value: await last.call('children', parts) })
+    assert.deepEqual(await s.queue('result', { id: 'a' }), [7])
+  },
+
+  async 'the previous release holds a lock until it is revoked'(s) {
+    const work = await s.driver.begin('lock', { name: s.name }).next()
+    assertHas(await s.heldLock(), { name: s.name })
+    await s.call('revokeLock', { name: s.name })
+    assert.equal(await work.call('aborted'), 'lock-lost')
+    work.end('return')
+  },
+
+  async 'the previous release gets the job of its schedule'(s) {
+    await s.call('schedule', { name: s.name, every: 1000, job: { queue: s.name, data: 'beat' } })
+    const attempt = await s.work().next()
+    assertHas(attempt.given, { data: 'beat' })
+    attempt.end('return')
+    await s.call('unschedule', { name: s.name })
+  },
+}
+
+for (const language of [typescript, ...pythons, go]) {
+  const whyNot = () => whyNoPreviousRelease() || language.whyNot()
+  runScenarios({ ...language, whyNot, prepare: (directory) => prepare(language, directory) }, scenarios)
+}
