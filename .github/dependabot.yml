@@ -15,6 +15,8 @@ updates:
         update-types: ['version-update:semver-major']
       - dependency-name: '@nestjs/co*'
         update-types: ['version-update:semver-major']
+      - dependency-name: '@babel/parser'
+        update-types: ['version-update:semver-major']
       - dependency-name: commander
         update-types: ['version-update:semver-major']
       - dependency-name: undici

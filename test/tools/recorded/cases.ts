@@ -1,4 +1,4 @@
-// Each archive in cases/ holds what one earlier release has left in a special case. README.md lists them.
+// Each archive in cases/ holds what one earlier release has left in a special case. cases/README.md lists them.
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -50,7 +50,7 @@ const laterSettings: readonly SomeQueueSettings[] = [
   { onUnread: { queue: 'q' } },
 ]
 
-/** Release 0.8 does not know these. */
+/** The cluster version that each of these needs. */
 const newestOps: Readonly<Record<string, number>> = {
   'backup-copied': since.backupCopies,
   'pause-schedule': since.pausedSchedules,

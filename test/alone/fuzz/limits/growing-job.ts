@@ -63,7 +63,7 @@ class GrowingJob {
     this.#runs = this.#growsByWaits || random.chance(0.75)
   }
 
-  /** Release 0.8 could not read the row of a job whose waits took twice the limit of bytes. */
+  /** A stored job may have waits that take twice the limit of bytes, and its row must still load. */
   get isFarPast(): boolean {
     const load = loadOf(this.#job)
     return this.#growth === 'waitBytes' ? load.leastBytes > 2 * limits.metaBytes : isPast(load)

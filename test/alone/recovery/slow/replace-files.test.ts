@@ -182,7 +182,7 @@ async function assertWholeOrRefused(machine: MemoryDisk, wholes: readonly string
     /Run that command again, or go back with `raft-sidecar reset --undo`/,
   )
   await assert.rejects(refuseUsed(disk, directory), /reset --undo/)
-  assert.ok((await disk.list(directory)).includes('restoring'), 'release 0.7 refuses it too')
+  assert.ok((await disk.list(directory)).includes('restoring'))
 }
 
 for (const form of ['restore', 'recover', 'reset', 'undo'] as const) {

@@ -59,8 +59,8 @@ test('the job of a schedule gets the settings that the cluster version knows', (
   }
 })
 
-// A repeated request must give the same entry on a node of release 0.5.0.
-test('an add and the job of a schedule have their options in the order of release 0.5.0', () => {
+// A repeated request must give the same entry as the one that an earlier release has stored.
+test('an add and the job of a schedule have their options in a fixed order', () => {
   const add = additionOf('q', '1', {
     keep: '5s',
     maxRun: '4s',

@@ -978,7 +978,7 @@ describe('conformance', () => {
     assert.match(sentences(findings, 'ok')['large-integer'] ?? '', /no command has an integer/)
   })
 
-  /** Hooks that were correct for release 0.9 must not fail, so these checks only warn. */
+  /** Existing hooks that lack these safeguards must not fail, so these checks only warn. */
   const warned = {
     'restore-length': [
       /ignores the header raft-length/,

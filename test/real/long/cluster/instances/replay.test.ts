@@ -65,7 +65,7 @@ describe('a stricter release without a new version', () => {
 describe('results that differ on every instance', () => {
   const random = (release: Release) => ({ ...release, answer: () => Math.random() })
 
-  it('are only a warning for an application of release 0.5, also on a replay', async (t) => {
+  it('are only a warning for an application that declares nothing, also on a replay', async (t) => {
     const cluster = await start(t, random({}))
     const { index } = await cluster.add('n1', 1)
     const { severity, what } = await cluster.problem('n2', 'results-differ')

@@ -13,7 +13,7 @@ before(async () => {
 })
 after(() => cluster.close())
 
-describe('a deployment of version 2 over an application of release 0.5', () => {
+describe('a deployment of version 2 over an application that declares no version', () => {
   const indexes = { old: 0, new: 0 }
 
   it('keeps version 1 in force while one instance is old, and names that instance', async () => {
