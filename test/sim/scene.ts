@@ -2,6 +2,7 @@
 
 import { isManaged } from '../../src/server/raft/configuration.ts'
 import { encodeSet } from '../../src/server/store/command.ts'
+import { writeOldData } from './floor/old-data.ts'
 import type { Member } from './member.ts'
 import { drawProfile, faultKinds, type Profile } from './profile.ts'
 import { Site } from './site.ts'
@@ -60,6 +61,7 @@ export class Scene extends Site {
     return inMacrotask(() => {
       assertDrains()
       const scene = new Scene(new World(profile.seed, null), profile)
+      writeOldData(scene)
       for (const member of scene.members) member.start()
       return script(scene)
     })

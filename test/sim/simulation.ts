@@ -7,6 +7,7 @@ import { Stage } from './coordination/stage.ts'
 import { Customers } from './erasure/customers.ts'
 import type { Excuse } from './exemptions.ts'
 import { Fleet } from './fleet/fleet.ts'
+import { writeOldData } from './floor/old-data.ts'
 import { watchGaining } from './gaining.ts'
 import { findUnlinearizable } from './history/linearizability.ts'
 import { Deviation } from './instances/deviation.ts'
@@ -104,6 +105,7 @@ class Simulation {
 
   run(): void {
     const { safetyMs } = this.#profile
+    writeOldData(this.#site)
     this.#nemesis.start()
     this.#clients.start()
     new Progress(this.#site, this.#clients.waitingReads).watch()

@@ -1,12 +1,13 @@
 // Faults that production code must never have, each as a change of its source text. `npm run check` says which bugs
 // to edit after the code has changed. A directed test is better than a seed, which catches a bug only until then.
 // A bug is listed under the folder of the first file that it changes. Jobs, workflows, room, instances, disks,
-// hops, sagas and the whole stack have their own lists.
+// the floor, hops, sagas and the whole stack have their own lists.
 
 import type { PlantedBug } from './bug.ts'
 import { deliveryBugs } from './delivery.ts'
 import { diskBugs } from './disks.ts'
 import { erasureBugs } from './erasure.ts'
+import { floorBugs } from './floor.ts'
 import { foundingBugs } from './founding.ts'
 import { hopBugs } from './hops.ts'
 import { instanceBugs } from './instances.ts'
@@ -60,6 +61,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...yearBugs,
   ...instanceBugs,
   ...diskBugs,
+  ...floorBugs,
   ...erasureBugs,
   ...hopBugs,
   ...wholeStackBugs,

@@ -21,6 +21,7 @@ import { ResultsFile } from '../../../src/server/storage/small-files/results-fil
 import { type DurableStorage, openStorage } from '../../../src/server/storage/storage.ts'
 import { watchAlarms } from '../disks/alarms.ts'
 import type { WatchedProcess } from '../disks/promises.ts'
+import { checkAppending } from '../floor/appending.ts'
 import { digestOf } from '../invariants/reference-store.ts'
 import { type Probing, type SimHook, WatchedDelivery } from '../listeners/probes.ts'
 import { epochMs, MachineClock } from '../world/clock.ts'
@@ -366,7 +367,10 @@ export class Machine {
       digest: digestOf,
       clock: { ...clock, defer: (turn) => clock.defer(thenTellCommitIndex(turn)) },
       random,
-      encodeEntry,
+      encodeEntry: (fields) => {
+        checkAppending(world, node, fields)
+        return encodeEntry(fields)
+      },
       knownPeers: await KnownPeersFile.open(disk, directory),
       incarnation: identity.incarnation,
       joinedIndex: identity.joinedIndex,

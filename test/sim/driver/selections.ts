@@ -1,5 +1,6 @@
 // The kinds of seed that the command lines can select, and that planted bugs can need.
 
+import { hasOldData } from '../floor/old-data.ts'
 import { losesFiles } from '../lost-files/cleaner.ts'
 import { drawProfile, fleetSeedStep, sessionSeedStep, workflowSeedStep } from '../profile.ts'
 import { type AnyFaultKind, kindOfSeed, statusSeedStep } from '../seed.ts'
@@ -58,6 +59,10 @@ export const selections = {
   'lost-files': {
     what: 'in which a script deletes the files of running nodes',
     test: (seed, without) => ['small', 'full'].includes(kindOfSeed(seed, without)) && losesFiles(seed),
+  },
+  'old-data': {
+    what: 'whose nodes begin with a store below the floor, and unequal logs',
+    test: (seed, without) => ['small', 'full'].includes(kindOfSeed(seed, without)) && hasOldData(seed),
   },
   status: {
     what: 'that also check the status under lasting faults',

@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { since } from '../../../src/common/cluster-version.ts'
 import type { ProposalError } from '../../../src/server/base/errors.ts'
 import { encodeStoreCommand } from '../../../src/server/store/command.ts'
+import { versionCommand } from '../floor/old-data.ts'
 import { command, propose, restart } from '../instances/kit.ts'
 import type { Host } from '../listeners/operator.ts'
 import { checkQuietListeners } from '../listeners/quiet.ts'
@@ -284,10 +285,11 @@ test('on a new machine, a listener that knows nothing of probes gets one, and lo
   ))
 
 // Seed 656480276, a false alarm: the listener had the command, and only its node could not know that command's index.
-test('a barrier may pass at position 0 after a listener without a position has refilled commands from before 0.7', () => {
+test('a barrier may pass at position 0 after a listener without a position has refilled commands of old data', () => {
   const calm = calmProfile(3)
   const short = { raft: { ...calm.raft, maxLogEntries: 0 }, snapshots: { ...calm.snapshots, threshold: 1 } }
-  return Scene.play({ ...calm, ...short, listener: 'plain', probing: 'probes' }, (scene) => {
+  const oldData = { commands: [versionCommand(since.listeners - 1), command()] }
+  return Scene.play({ ...calm, ...short, oldData, listener: 'plain', probing: 'probes' }, (scene) => {
     const hosts = scene.members as Host[]
     for (const { listener, disk } of hosts) {
       listener.isDown = true
@@ -295,9 +297,9 @@ test('a barrier may pass at position 0 after a listener without a position has r
     }
     scene.until('a node leads', () => scene.members.some(({ node }) => node?.leader()?.self))
     const { node, listener } = hosts.find(({ node }) => node?.leader()?.self) ?? assert.fail()
-    const { index } = scene.result(node?.proposeCommitted(command(), 5000))
     scene.run(20_000)
-    assert.ok(index < scene.invariants.model.indexOfVersion(since.listeners))
+    const index = scene.invariants.lastTaken(scene.invariants.commitIndex)
+    assert.ok(index > 0 && index < scene.invariants.model.indexOfVersion(since.listeners))
     listener.heal()
     const barrier = scene.result(node?.deliveredBarrier(30_000, 'read-index'))
     assert.deepEqual([barrier.position, listener.position], [0, index])

@@ -106,23 +106,21 @@ test('a node refuses to start without a batch whose commit it has known for a se
   }))
 
 test('an upgrade with boots raises no alarm, and a later copy elects no leader', () =>
-  play(
-    3,
-    (steps, members) => {
-      const { model } = steps.scene.invariants
-      for (const member of members) {
-        assert.ok(model.version < newestVersion)
-        member.losePower()
-        steps.start(member)
-        steps.write(`upgrade of ${member.id}`, 3000)
-      }
-      steps.scene.until('the version rises', () => model.version === newestVersion)
-      const [copied, witness, lagging] = members
-      steps.boot(copied, steps.copyAndWrite(copied, lagging))
-      steps.start(lagging)
-      steps.assertNoLeader()
-      steps.start(witness)
-      steps.assertSafe([witness, lagging])
-    },
-    { faults: new Set(['mixed-versions']) },
-  ))
+  play(3, (steps, members) => {
+    const { model } = steps.scene.invariants
+    for (const member of members) {
+      assert.equal(model.version, newestVersion)
+      // The next release is this one with a higher number.
+      member.installedVersion = newestVersion + 1
+      member.losePower()
+      steps.start(member)
+      steps.write(`upgrade of ${member.id}`, 3000)
+    }
+    steps.scene.until('the version rises', () => model.version === newestVersion + 1)
+    const [copied, witness, lagging] = members
+    steps.boot(copied, steps.copyAndWrite(copied, lagging))
+    steps.start(lagging)
+    steps.assertNoLeader()
+    steps.start(witness)
+    steps.assertSafe([witness, lagging])
+  }))
