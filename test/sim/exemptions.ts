@@ -229,14 +229,6 @@ export const excusedOutcomes = {
     what: 'Only wrong results that running nodes hold must be named.',
     guarantees: ['An answer is not compared if it was lost, or if its node was killed before the comparison.'],
   },
-  'other copies': {
-    files: ['nemesis.ts', 'world/disk.ts'],
-    what: 'No copy of a disk includes memory, and every copy has the files of this release.',
-    guarantees: [
-      "Both promises exclude snapshots that include the machine's memory",
-      'Neither promise covers a disk that goes back to a time before every node ran release 0.8.',
-    ],
-  },
   'lasting finding': {
     files: ['profile.ts', 'instances/deviation.ts'],
     what: 'No disk loses data beside a wrong instance. Some findings need not end.',
@@ -308,6 +300,14 @@ export const omittedFaults = {
     files: ['world/rot.ts'],
     what: 'Damage spares a metafile with one copy of the vote.',
     guarantees: ['Damage between those two writes can lose the vote.'],
+  },
+  'other copies': {
+    files: ['nemesis.ts', 'world/disk.ts'],
+    what: 'No copy of a disk includes memory, and every copy has the files of this release.',
+    guarantees: [
+      "Both promises exclude snapshots that include the machine's memory",
+      'Neither promise covers a disk that goes back to a time before every node ran release 0.8.',
+    ],
   },
   'lying sync': {
     files: ['world/disk.ts'],

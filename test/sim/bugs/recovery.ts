@@ -84,7 +84,7 @@ export const recoveryBugs: readonly PlantedBug[] = [
     directed: 'test/sim/worst-day/slow/accounts.test.ts: a drill that has run beside production',
   },
   ...onWorstDays(
-    // A restore accounts for all that it is given. Release 0.10 had the first three faults.
+    // A restore accounts for all that it is given.
     bug('a directory gives the history of a drill', fromDirectory, 'if (rivals.length === 1) return', 'return'),
     bug(
       'a directory loses its renamed log files',

@@ -51,7 +51,7 @@ export const clusterName = 'simulated'
 export const segmentBytes = 16_384
 export const maxBatchCommands = 20
 /**
- * When the histories begin. A clock before the release of 0.4 would be wrong, and could not tell where a new cluster
+ * When the histories begin. A clock before the first release would be wrong, and could not tell where a new cluster
  * begins.
  */
 export const todayMs = Date.UTC(2027, 5)

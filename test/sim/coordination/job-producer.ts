@@ -1,5 +1,5 @@
-// Applications and operators that use what release 0.5.0 has brought: unique keys, fair groups, jobs with steps
-// and children, changes of single jobs, and the limits of queues. Some histories have none of this.
+// Applications and operators that use unique keys, fair groups, jobs with steps and children, changes of single jobs,
+// and the limits of queues. Some histories have none of this.
 
 import type { AddJob } from '../../../src/server/store/commands/job-changes.ts'
 import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'

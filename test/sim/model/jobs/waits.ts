@@ -10,7 +10,7 @@ import { receivableOf } from './unread.ts'
 /** All waits of the job after this finish. Null if the finish does not suspend the job. */
 export function waitsAfter(job: Job, { outcome, waits = [] }: FinishJob, nowMs: number): readonly Wait[] | null {
   if (waits.length === 0 || (outcome !== 'snoozed' && outcome !== 'blocked')) return null
-  // A worker of release 0.5 has slept on its own, and has saved the record.
+  // In an old log, a worker may have slept on its own, and saved the record.
   const kept = job.waits.filter(({ kind, name }) => kind !== 'sleep' || !(`step:${name}` in job.meta))
   const added = waits.filter((asked) => !kept.some(({ kind, name }) => kind === asked.kind && name === asked.name))
   return inOrder([...kept, ...added.map((asked) => begin(asked, job, nowMs))])
