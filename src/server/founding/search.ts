@@ -275,8 +275,7 @@ export class ClusterSearch {
       case 'found': {
         const configuration = members ?? { members: [] }
         const { founders } = decision
-        // 0: a founding member of version 0.4 can only begin there.
-        const after = decision.after.index === 0 ? decision.after : spread(decision.after, this.#options.random())
+        const after = spread(decision.after, this.#options.random())
         const digest = foundingDigest(configuration, null, founders)
         return { id, incarnation, founding: { digest, configuration, founders, after }, joinedIndex: 0 }
       }

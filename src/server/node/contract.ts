@@ -268,7 +268,7 @@ export interface SessionListener {
   event(event: SessionEvent): void
 }
 
-/** Opens sessions and connects their streams. All other session operations are store commands. Needs `since.tables`. */
+/** Opens sessions and connects their streams. All other session operations are store commands. */
 export interface NodeSessions {
   /**
    * Opens a session, which ends unless it gets a stream within 10 s. `id` must be new and random. Rejects with

@@ -77,7 +77,7 @@ export interface Repeat {
   readonly sequence: number
   /**
    * The first entry with this key in the leader's log, committed or not. Null when that entry is a different command.
-   * From `since.comparedRepeats` on, the leader compares only a committed entry, and the proposer any other one.
+   * The leader compares only a committed entry, and the proposer any other one.
    */
   readonly first: EntryId | null
 }
@@ -120,7 +120,7 @@ export interface CommandStateResponse extends Envelope {
   readonly state: CommandState
 }
 
-/** Asks for the hashes of the receiver's results between two indexes, from `since.instances` on. */
+/** Asks for the hashes of the receiver's results between two indexes. */
 export interface HashesRequest extends Envelope {
   readonly type: 'HashesRequest'
   readonly after: number
@@ -134,7 +134,7 @@ export interface HashesResponse extends Omit<HashesRequest, 'type'> {
   readonly bytes: Uint8Array
 }
 
-/** Asks what the receiver's application has answered to a command, for an operator. From `since.instances` on. */
+/** Asks what the receiver's application has answered to a command, for an operator. */
 export interface QuoteRequest extends Envelope {
   readonly type: 'QuoteRequest'
   readonly index: number
@@ -145,10 +145,7 @@ export interface QuoteResponse extends Omit<QuoteRequest, 'type'> {
   readonly quote: Quote
 }
 
-/**
- * Asks for committed entries, from `since.fetching` on. It replaces the sender's last request. See
- * standby/relay.ts.
- */
+/** Asks for committed entries. It replaces the sender's last request. See standby/relay.ts. */
 export interface FetchEntries extends Envelope {
   readonly type: 'FetchEntries'
   readonly fetchId: number
@@ -170,7 +167,7 @@ export interface MemberReportMessage extends Envelope {
   readonly progress: readonly ReportedMember[]
 }
 
-/** Reports of members to which the receiver may have no connection, from `since.fetching` on. */
+/** Reports of members to which the receiver may have no connection. */
 export interface RelayedReports extends Envelope {
   readonly type: 'RelayedReports'
   readonly reports: readonly RelayedReport[]

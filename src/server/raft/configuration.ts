@@ -23,7 +23,7 @@ export interface Member {
 
 export interface Configuration {
   readonly members: readonly Member[]
-  /** Absent until every member supports `since.managedVoters`. */
+  /** Absent in a new cluster and in old data, until a leader has set it. */
   readonly maxVoters?: number
   /** Former members that may return with their data, because no operator has removed them. Oldest first. */
   readonly departed?: readonly Pick<Member, 'id' | 'role'>[]

@@ -29,7 +29,7 @@ export function maxCommitIndex(s: RaftState, role: Leading): number {
 
 /** Call it when more of the leader's log is durable. */
 export function tellDurable(s: RaftState, role: Leading): void {
-  if (!s.mayCommitEarly || s.options.leaseReads) return
+  if (s.options.leaseReads) return
   if (s.commitIndex < Math.max(role.noopIndex, s.log.configuration.index)) return
   const others = voters(s).filter((id) => id !== s.options.id)
   if (others.length > 0 && others.every((id) => isMajorityWith(s, id) && keepsUp(s, role, id)))

@@ -28,7 +28,6 @@ export type MemberChange =
   | { readonly kind: 'add'; readonly member: Member & { readonly role: 'learner' | 'joining' } }
   | { readonly kind: 'remove' | 'promote' | 'demote'; readonly id: NodeId }
   | { readonly kind: 'move'; readonly id: NodeId; readonly peerAddress: string }
-  /** This kind and the following ones need `since.managedVoters`. */
   | { readonly kind: 'voters'; readonly maxVoters: number }
   /** `depart` removes a member, and allows it to return. */
   | { readonly kind: 'stand-by' | 'depart'; readonly id: NodeId }

@@ -58,7 +58,7 @@ export interface AppendEntries extends Envelope, Testified {
   readonly round: number
   /**
    * The leader's log is durable through this index, so a follower may commit before the leader (early-commit.ts).
-   * Absent until all members know the field.
+   * A leader of the previous release may leave it out.
    */
   readonly toldIndex?: number
   /** True if the follower need not acknowledge this message (notices.ts). Present together with `toldIndex`. */

@@ -95,7 +95,6 @@ export class Raft {
       standsBack: false,
       isPatient: false,
       fetchedFrom: Number.POSITIVE_INFINITY,
-      mayCommitEarly: false,
       boundUntilMs: boundFromStart(options, log.configuration, nowMs),
       snapshot,
       storage: { waitingSinceMs: null, isFull: false },
@@ -140,7 +139,6 @@ export class Raft {
       case 'tick':
         s.storage.isFull = input.isFull
         s.fetchedFrom = input.fetchedFrom ?? Number.POSITIVE_INFINITY
-        s.mayCommitEarly ||= input.mayCommitEarly === true
         if (s.role.name === 'leader') tickLeader(s, s.role)
         else tickElection(s, s.role)
         compact(s, input)

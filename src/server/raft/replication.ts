@@ -180,11 +180,7 @@ export function sendEntries(
   const entries = isNotice ? [] : content
   progress.sentCommitIndex = leaderCommit
   progress.sentToldIndex = toldIndex
-  s.outbox.send.push(
-    s.mayCommitEarly
-      ? { type: 'AppendEntries', from, to, term, prev, entries, leaderCommit, round, toldIndex, isNotice }
-      : { type: 'AppendEntries', from, to, term, prev, entries, leaderCommit, round },
-  )
+  s.outbox.send.push({ type: 'AppendEntries', from, to, term, prev, entries, leaderCommit, round, toldIndex, isNotice })
 }
 
 function entryBefore(s: RaftState, index: number): EntryId {

@@ -88,10 +88,6 @@ export interface RaftState {
   boundUntilMs: number
   /** The first entry that should stay in memory, because non-voters are about to fetch it. Set by each tick. */
   fetchedFrom: number
-  /**
-   * Whether all members support commits on a follower before the leader (early-commit.ts). Once true, it stays true.
-   */
-  mayCommitEarly: boolean
   /** Whether this follower can wait for the next heartbeat to learn of a commit. See AppendEntriesResponse. */
   isPatient: boolean
   /** The newest snapshot, taken or received. A received snapshot may not be durable yet. */

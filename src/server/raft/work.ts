@@ -36,10 +36,6 @@ export type Input =
       readonly erasureIndex?: number
       /** This entry and all later ones should stay in memory, because members are about to fetch them. */
       readonly fetchedFrom?: number
-      /**
-       * Whether all members support commits on a follower before the leader (early-commit.ts). Raft remembers `true`.
-       */
-      readonly mayCommitEarly?: boolean
     }
   | { readonly type: 'receive'; readonly message: Received }
   /**

@@ -72,7 +72,7 @@ function failures(description: string) {
 
 export const MachineStatus = Type.Object(
   {
-    isAvailable: Type.Boolean({ description: 'False before cluster version 10: nothing is versioned or compared' }),
+    isAvailable: Type.Boolean({ description: 'False while the cluster version is too low for this node' }),
     version: Type.Integer({ description: 'The version of its rules that is in force' }),
     newestVersion: Type.Integer({ description: 'The newest version that any instance knows' }),
     heldBackBy: arrayOf(
@@ -82,7 +82,6 @@ export const MachineStatus = Type.Object(
           'older',
           'not-answering',
           'unreachable',
-          'older-sidecar',
           'no-application',
           'rehearsing',
           'rehearsal-failed',
@@ -114,7 +113,7 @@ export const MachineStatus = Type.Object(
       arrayOf(FailedCommand, 'With `defineMachine`: the newest calls that have thrown within a day, oldest first'),
     ),
   },
-  { description: 'The application on all members. Missing without an application, and before release 0.6' },
+  { description: 'The application on all members. Missing without an application' },
 )
 export type MachineStatus = View<typeof MachineStatus>
 export type VersionHolder = MachineStatus['heldBackBy'][number]
@@ -215,7 +214,7 @@ export const InstanceReport = Type.Object(
       ),
     ),
   },
-  { description: 'The instance of the application beside the member. Missing without one, and before release 0.6' },
+  { description: 'The instance of the application beside the member. Missing without one' },
 )
 export type InstanceReport = View<typeof InstanceReport>
 export type ComparisonState = InstanceReport['comparison']

@@ -1,7 +1,7 @@
 // The parts from which the schemas of the status are made. Each schema gives the node's type (`View`), its part of
 // the API, and its check on the wire (peers/wire/report-limits.ts).
 
-import { type Static, type TOptional, type TSchema, Type } from 'typebox'
+import { type Static, type TSchema, Type } from 'typebox'
 
 export function nullable<Schema extends TSchema>(schema: Schema, description?: string) {
   return Type.Union([schema, Type.Null()], description === undefined ? {} : { description })
@@ -14,26 +14,16 @@ export function arrayOf<Item extends TSchema>(item: Item, description?: string) 
   return Type.Unsafe<readonly Static<Item>[]>(Type.Array(item, description === undefined ? {} : { description }))
 }
 
-type Added = { readonly '~added': true }
-
-/**
- * A field that this release always gives, but that a client may miss on an earlier one. In a member's report, use
- * `Type.Optional` instead, because the node also reads the reports of earlier releases.
- */
-export function added<Schema extends TSchema>(schema: Schema) {
-  return Type.Optional(schema) as unknown as TOptional<Schema> & Added
-}
-
 /** Gives a new schema other limits on the wire than the usual ones of its type. The API does not show them. */
 export function onWire<Schema extends TSchema>(limits: Readonly<Record<string, number>>, schema: Schema): Schema {
   return Object.defineProperty(schema, '~wire', { value: limits })
 }
 
 type OptionalKeys<Fields> = {
-  [Key in keyof Fields]: Fields[Key] extends Added ? never : Fields[Key] extends { '~optional': true } ? Key : never
+  [Key in keyof Fields]: Fields[Key] extends { '~optional': true } ? Key : never
 }[keyof Fields]
 
-/** The type of a schema within the node: readonly, and with every `added` field. */
+/** The type of a schema within the node, which is readonly. */
 export type View<Schema> = Schema extends { '~kind': 'Object'; properties: infer Fields }
   ? { readonly [Key in Exclude<keyof Fields, OptionalKeys<Fields>>]: View<Fields[Key]> } & {
       readonly [Key in OptionalKeys<Fields>]?: View<Fields[Key]>

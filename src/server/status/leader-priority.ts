@@ -2,7 +2,7 @@
 
 export const defaultPriority = 1
 
-/** A member reports only a priority other than the default. So a member of release 0.10 has the default too. */
+/** A member reports only a priority other than the default. */
 export function leaderPriorityOf({ leaderPriority }: { readonly leaderPriority?: number }): number {
   return leaderPriority ?? defaultPriority
 }

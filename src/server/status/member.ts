@@ -4,7 +4,7 @@ import { Type } from 'typebox'
 import { ApplicationOrNone, InstanceReport } from './application.ts'
 import { DueCertificate } from './certificate.ts'
 import { ErasureReport } from './erasure.ts'
-import { added, arrayOf, nullable, onWire, SentenceOrNull, type View } from './fields.ts'
+import { arrayOf, nullable, onWire, SentenceOrNull, type View } from './fields.ts'
 import { ListenerStatus } from './listener.ts'
 
 export const MemberRole = Type.Enum(['voter', 'learner', 'joining', 'standby'], {
@@ -74,14 +74,12 @@ const PassedOver = Type.Object({
 export type PassedOver = View<typeof PassedOver>
 
 /**
- * What a member reports about itself to the other members. A new field must be optional, because earlier releases do
- * not send it.
+ * What a member reports about itself to the other members. A new field must be optional, because the previous release
+ * does not send it.
  */
 export const MemberReport = Type.Object({
   version: onWire(text, Type.String({ description: 'Its release' })),
-  runtime: Type.Optional(
-    onWire(text, Type.String({ description: 'Its version of Node.js; missing before release 0.6' })),
-  ),
+  runtime: Type.Optional(onWire(text, Type.String({ description: 'Its version of Node.js' }))),
   settings: onWire(
     { maxProperties: 100 },
     Type.Record(Type.String(), onWire(text, Type.String()), {
@@ -91,12 +89,12 @@ export const MemberReport = Type.Object({
   roleMs: Type.Number({ description: 'How long it has led, or has not led' }),
   disk: DiskStatus,
   application: ApplicationOrNone,
-  leader: Type.Optional(nullable(Type.String(), 'The leader that it follows; missing in version 0.4')),
+  leader: Type.Optional(nullable(Type.String(), 'The leader that it follows')),
   leaderAddress: Type.Optional(nullable(Type.String(), 'Where it reaches that leader')),
   unreached: Type.Optional(
     arrayOf(
       Type.Object({ id: Type.String(), refusal: SentenceOrNull }),
-      'The members that it needs and does not reach, and for a leader with members that do not vote also those that it does not hear; missing in version 0.4',
+      'The members that it needs and does not reach, and for a leader with members that do not vote also those that it does not hear',
     ),
   ),
   leaderless: Type.Optional(
@@ -159,22 +157,15 @@ export const MemberReport = Type.Object({
   ),
   erasure: Type.Optional(ErasureReport),
   dueCertificates: Type.Optional(
-    arrayOf(
-      DueCertificate,
-      'Its certificates that are not valid, or soon expire; missing without certificates, and before release 0.8',
-    ),
+    arrayOf(DueCertificate, 'Its certificates that are not valid, or soon expire; missing without certificates'),
   ),
   isStopping: Type.Optional(
     Type.Literal(true, { description: 'Present while it was told to stop, but still serves workers' }),
   ),
   allowsInsecurePeers: Type.Optional(
-    Type.Literal(true, {
-      description: 'It accepts peers without TLS (PEER_INSECURE); missing before release 0.7',
-    }),
+    Type.Literal(true, { description: 'It accepts peers without TLS (PEER_INSECURE)' }),
   ),
-  isPermanent: Type.Optional(
-    Type.Literal(true, { description: 'It has MEMBERS and lacks LEAVE_ON_STOP; missing before release 0.8' }),
-  ),
+  isPermanent: Type.Optional(Type.Literal(true, { description: 'It has MEMBERS and lacks LEAVE_ON_STOP' })),
   isLeaving: Type.Optional(Type.Literal(true, { description: 'It stops, and leaves the cluster (LEAVE_ON_STOP)' })),
 })
 export type MemberReport = View<typeof MemberReport>
@@ -196,7 +187,7 @@ export const MemberSchema = Type.Object({
   role: MemberRole,
   self: Type.Boolean(),
   leader: Type.Boolean(),
-  zone: added(nullable(Type.String(), 'Its ZONE; null when it has none, and until it has reported')),
+  zone: nullable(Type.String(), 'Its ZONE; null when it has none, and until it has reported'),
   lostSince: Type.Optional(
     nullable(
       Type.String({ format: 'date-time' }),

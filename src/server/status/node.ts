@@ -3,7 +3,7 @@
 import { Type } from 'typebox'
 import type { Configuration } from '../raft/configuration.ts'
 import { ApplicationOrNone, MachineStatus } from './application.ts'
-import { added, nullable, SentenceOrNull, type View } from './fields.ts'
+import { nullable, SentenceOrNull, type View } from './fields.ts'
 import { ListenerStatus } from './listener.ts'
 import { DiskStatus, FoundCluster, MemberRole, MemberSchema, type MemberStatus } from './member.ts'
 import { ShownProblem } from './problem.ts'
@@ -32,11 +32,9 @@ export const NodeRole = Type.Enum(['follower', 'precandidate', 'candidate', 'lea
   description: '`learner` stands for every member that does not vote',
 })
 
-export const MaxVoters = added(
-  nullable(
-    Type.Integer(),
-    'The leader keeps an odd number of voters, up to this. Null before cluster version 7; missing in earlier releases',
-  ),
+export const MaxVoters = nullable(
+  Type.Integer(),
+  'The leader keeps an odd number of voters, up to this. Null until a leader has set it',
 )
 
 export const ConfiguredMembers = Type.Array(
@@ -54,11 +52,12 @@ export const StatusSchema = Type.Object(
       description:
         'Version of the formats that the cluster uses. It rises when every member runs a release that supports the next version',
     }),
-    upgradeWaitsFor: added(
-      Type.Array(Type.Object({ id: Type.String(), reason: Type.Enum(['older-release', 'unreachable']) }), {
+    upgradeWaitsFor: Type.Array(
+      Type.Object({ id: Type.String(), reason: Type.Enum(['older-release', 'unreachable']) }),
+      {
         description:
           'The members that keep the cluster version below that of this release. Only the leader knows all of them',
-      }),
+      },
     ),
     leader: LeaderOrNone,
     holdsQuorum: Type.Boolean(),
@@ -68,7 +67,7 @@ export const StatusSchema = Type.Object(
       Type.Number(),
       'For how long the store has lacked a committed entry; null until it has everything that was committed when this node found its leader',
     ),
-    store: added(StoreStatus),
+    store: StoreStatus,
     application: ApplicationOrNone,
     machine: Type.Optional(MachineStatus),
     listener: Type.Optional(ListenerStatus),

@@ -2,7 +2,7 @@
 
 import { Type } from 'typebox'
 import { jobStates } from '../store/commands/job-changes.ts'
-import { added, arrayOf, nullable, type View } from './fields.ts'
+import { arrayOf, nullable, type View } from './fields.ts'
 import { waitReasons } from './wait-reasons.ts'
 
 export const KeptIdCount = Type.Integer({ description: 'Chosen ids that stay in use after their jobs are gone' })
@@ -15,10 +15,10 @@ export const QueueBytes = Type.Object(
     failed: Type.Integer(),
     done: Type.Integer(),
     cancelled: Type.Integer(),
-    blocked: added(Type.Integer()),
-    keptData: added(Type.Integer({ description: 'The data that done jobs keep beside their results' })),
+    blocked: Type.Integer(),
+    keptData: Type.Integer({ description: 'The data that done jobs keep beside their results' }),
     keptIds: Type.Integer(),
-    groupStarts: added(Type.Integer({ description: 'The recent starts that `groupRate` remembers' })),
+    groupStarts: Type.Integer({ description: 'The recent starts that `groupRate` remembers' }),
   },
   { description: 'Approximate memory of the jobs in each state, and of what the queue keeps beside them' },
 )
@@ -31,10 +31,10 @@ export const QueueStatus = Type.Object({
     description: 'Not due yet, sleeping, waiting for a message, or pausing after a failed attempt',
   }),
   running: Type.Integer(),
-  blocked: added(Type.Integer({ description: 'Waiting for their children or for signals' })),
+  blocked: Type.Integer({ description: 'Waiting for their children or for signals' }),
   failed: Type.Integer({ description: 'Without any attempt left' }),
-  keptIds: added(KeptIdCount),
-  bytes: added(QueueBytes),
+  keptIds: KeptIdCount,
+  bytes: QueueBytes,
   oldestWaitingMs: nullable(Type.Integer(), 'For how long the oldest waiting job has waited'),
   workers: Type.Integer(),
   slots: Type.Integer(),
@@ -47,18 +47,16 @@ export const QueueStatus = Type.Object({
     description:
       'A job has waited for a minute and not by design, or waits while the queue is paused or has no worker that answers',
   }),
-  hasBlockedGroup: added(
-    Type.Boolean({ description: 'A job waits for an earlier job of its group that has failed an attempt' }),
-  ),
+  hasBlockedGroup: Type.Boolean({
+    description: 'A job waits for an earlier job of its group that has failed an attempt',
+  }),
   isFailing: Type.Boolean({
     description:
       'The next job that is tried again, or the oldest running one, has failed three times, or one of its steps has',
   }),
-  fullAt: added(
-    nullable(
-      Type.Enum(['maxWaiting', 'maxBytes']),
-      'The setting that leaves no room for another job of the average size',
-    ),
+  fullAt: nullable(
+    Type.Enum(['maxWaiting', 'maxBytes']),
+    'The setting that leaves no room for another job of the average size',
   ),
   refusedAttempts: Type.Optional(
     Type.Integer({ description: 'Running jobs whose worker keeps a step or an outcome until the store has room' }),
@@ -72,7 +70,7 @@ export const QueueStatus = Type.Object({
       },
     ),
   ),
-  childrenStuckIn: added(nullable(Type.String(), 'A stuck queue in which children of its jobs wait')),
+  childrenStuckIn: nullable(Type.String(), 'A stuck queue in which children of its jobs wait'),
   ignoredFailures: Type.Optional(
     Type.Integer({
       description: 'Of the failed jobs: children whose parent is done or cancelled. They raise no warning',
@@ -105,7 +103,7 @@ export const QueueStatus = Type.Object({
       done: Type.Integer(),
       failed: Type.Integer(),
       retried: Type.Integer(),
-      expired: added(Type.Integer()),
+      expired: Type.Integer(),
     },
     { description: 'Jobs since the queue exists. `retried` counts failed attempts after which another one follows' },
   ),
@@ -145,24 +143,20 @@ const Backups = Type.Object({
     ),
   ),
   maxAgeMs: nullable(Type.Integer(), 'Age at which backups are overdue; null while no regular ones are expected'),
-  earliestRestore: added(
-    nullable(
-      Type.Object({
-        time: Type.String({ format: 'date-time' }),
-        index: Type.Integer(),
-        member: Type.String({ description: 'The member that has saved the backup for this point' }),
-      }),
-      'The earliest point for `restore --until` with the log of this node; null when it continues no regular backup',
-    ),
+  earliestRestore: nullable(
+    Type.Object({
+      time: Type.String({ format: 'date-time' }),
+      index: Type.Integer(),
+      member: Type.String({ description: 'The member that has saved the backup for this point' }),
+    }),
+    'The earliest point for `restore --until` with the log of this node; null when it continues no regular backup',
   ),
-  logLackedRoom: added(
-    Type.Boolean({ description: 'true: `earliestRestore` is null because a lack of room has removed that log' }),
-  ),
-  copies: added(
-    nullable(
-      arrayOf(Type.Object({ member: Type.String(), ageMs: Type.Integer() })),
-      'Members that have reported a copy of their backups to another machine within `maxAgeMs`; null without regular backups, and during an upgrade from release 0.8',
-    ),
+  logLackedRoom: Type.Boolean({
+    description: 'true: `earliestRestore` is null because a lack of room has removed that log',
+  }),
+  copies: nullable(
+    arrayOf(Type.Object({ member: Type.String(), ageMs: Type.Integer() })),
+    'Members that have reported a copy of their backups to another machine within `maxAgeMs`; null without regular backups',
   ),
 })
 
@@ -201,16 +195,14 @@ export const StoreStatus = Type.Object(
   {
     keys: Type.Integer(),
     sizeBytes: Type.Integer({ description: 'Approximate memory of keys, jobs and schedules' }),
-    maxBytes: nullable(Type.Integer(), 'MAX_STORE_BYTES of the leader; null before cluster version 6'),
-    bytes: added(
-      Type.Object(
-        { keys: Type.Integer(), schedules: Type.Integer() },
-        { description: 'The parts of `sizeBytes` that belong to no queue' },
-      ),
+    maxBytes: nullable(Type.Integer(), 'MAX_STORE_BYTES of the leader; null until a leader has set it'),
+    bytes: Type.Object(
+      { keys: Type.Integer(), schedules: Type.Integer() },
+      { description: 'The parts of `sizeBytes` that belong to no queue' },
     ),
-    isBeyondReserve: added(
-      Type.Boolean({ description: 'The store refuses outcomes of jobs that need room, so the workers keep them' }),
-    ),
+    isBeyondReserve: Type.Boolean({
+      description: 'The store refuses outcomes of jobs that need room, so the workers keep them',
+    }),
     lead: Type.Optional(
       Type.Object(
         {
@@ -221,7 +213,7 @@ export const StoreStatus = Type.Object(
         { description: 'On a full store: the job that alone may use the rest of the reserve, with its descendants' },
       ),
     ),
-    evictedAttempts: added(Type.Integer({ description: 'Attempts that have given their slot to a lead' })),
+    evictedAttempts: Type.Integer({ description: 'Attempts that have given their slot to a lead' }),
     namedQueues: Type.Optional(
       Type.Integer({
         description:
@@ -234,11 +226,9 @@ export const StoreStatus = Type.Object(
         { description: 'The largest of the unfinished jobs whose meta has reached a tenth of one of its limits' },
       ),
     ),
-    shortKeyWindowMs: added(
-      nullable(
-        Type.Integer(),
-        'For how long idempotency keys are kept, while MAX_IDEMPOTENCY_KEYS makes that less than a day',
-      ),
+    shortKeyWindowMs: nullable(
+      Type.Integer(),
+      'For how long idempotency keys are kept, while MAX_IDEMPOTENCY_KEYS makes that less than a day',
     ),
     timeAheadMs: Type.Integer({
       description: "How far the newest timestamp of the log is ahead of the quorum's clock",
@@ -260,22 +250,18 @@ export const StoreStatus = Type.Object(
         Type.Object({ count: Type.Integer(), name: Type.String(), reason: Type.String() }),
         'Schedules whose timing this machine cannot read, and the first of them',
       ),
-      skipped: added(
-        nullable(
-          Type.Object({ count: Type.Integer(), name: Type.String(), agoMs: Type.Integer() }),
-          'Schedules that skipped due times within the last hour, and the one that did so last',
-        ),
+      skipped: nullable(
+        Type.Object({ count: Type.Integer(), name: Type.String(), agoMs: Type.Integer() }),
+        'Schedules that skipped due times within the last hour, and the one that did so last',
       ),
-      ambiguous: added(
-        nullable(
-          Type.Object({ count: Type.Integer(), name: Type.String(), reason: Type.String() }),
-          'Schedules whose timing would be refused as ambiguous if it were new, and the first of them',
-        ),
+      ambiguous: nullable(
+        Type.Object({ count: Type.Integer(), name: Type.String(), reason: Type.String() }),
+        'Schedules whose timing would be refused as ambiguous if it were new, and the first of them',
       ),
     }),
-    comparison: added(Comparison),
-    backups: added(Backups),
-    pausedByRestore: added(Type.Object({ queues: Type.Integer(), schedules: Type.Integer() })),
+    comparison: Comparison,
+    backups: Backups,
+    pausedByRestore: Type.Object({ queues: Type.Integer(), schedules: Type.Integer() }),
     selected: Type.Optional(
       Type.Object(
         {
@@ -290,7 +276,7 @@ export const StoreStatus = Type.Object(
     ),
     queues: Type.Array(QueueStatus, { description: 'Those that need attention come first' }),
   },
-  { description: 'The store on this node. Release 0.4 does not report it' },
+  { description: 'The store on this node' },
 )
 export type StoreStatus = Omit<View<typeof StoreStatus>, 'selected'>
 export type SchedulesStatus = StoreStatus['schedules']

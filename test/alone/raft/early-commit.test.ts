@@ -21,7 +21,7 @@ const three = ['n1', 'n2', 'n3']
 
 /** A leader of term 1. Every voter has acknowledged its no-op. */
 function settled(setup: TestNodeSetup = {}): TestNode {
-  const node = leader({ mayCommitEarly: true, ...setup })
+  const node = leader(setup)
   for (const id of (setup.voters ?? three).slice(1)) node.receive(accepted(1, 1, id))
   node.takeSent()
   return node
@@ -88,7 +88,7 @@ describe('the leader', () => {
   })
 
   test('a leader tells nothing before its no-op is committed', () => {
-    const node = leader({ mayCommitEarly: true })
+    const node = leader()
     node.receive(accepted(1, 0, 'n2'), accepted(1, 0, 'n3'))
     assert(!tellsNextEntry(node))
     node.receive(accepted(1, 1, 'n2'))
@@ -148,14 +148,6 @@ describe('the leader', () => {
     node.takeSent()
     node.receive(accepted(1, 2, 'n2'))
     assert.deepEqual(notices(node), ['n3: told 2, committed 2'])
-  })
-
-  test('a leader neither tells nor sends the new fields before all members know them', () => {
-    const node = settled({ mayCommitEarly: false })
-    assert(!tellsNextEntry(node))
-    node.receive(accepted(1, 2, 'n2'))
-    const hasNewFields = node.takeSent().map((message) => 'toldIndex' in message || 'isNotice' in message)
-    assert.deepEqual(hasNewFields, [false, false, false, false])
   })
 })
 

@@ -41,7 +41,7 @@ test('a leader appends a proposed command, saves it and sends it to every follow
   node.takeSent()
   assert.equal(node.propose(10), null)
   assert.equal(node.disk.lastIndex, 2)
-  const requests = node.takeSentOf('AppendEntries')
+  const requests = node.takeSentOf('AppendEntries').filter(({ isNotice }) => !isNotice)
   assert.deepEqual(
     requests.map(({ to, prev, entries, leaderCommit }) => [
       to,

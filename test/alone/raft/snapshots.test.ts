@@ -336,7 +336,10 @@ describe('entries that are compacted while the leader reads them from disk', () 
     assert.equal(node.isSendingSnapshot('n2'), true)
     node.receive(accepted(2, 5, 'n2'))
     node.propose(1)
-    assert.deepEqual(sentTo(node, 'n2').at(-1), [5, 1])
+    assert.deepEqual(
+      sentTo(node, 'n2').findLast(([, entries]) => entries > 0),
+      [5, 1],
+    )
   })
 
   test('are not announced as committed to the follower that lacks them', () => {

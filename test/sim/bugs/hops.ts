@@ -23,7 +23,7 @@ export const hopBugs: readonly PlantedBug[] = [
     directed: `${ofRaft}: a leader tells of an entry only when`,
   },
   {
-    ...bug('leader with leases tells', early, ' || s.options.leaseReads', ''),
+    ...bug('leader with leases tells', early, 'if (s.options.leaseReads) return', ''),
     directed: `${ofRaft}: a leader with leases tells nothing`,
   },
   {

@@ -62,6 +62,8 @@ export interface KitSetup {
   /** Replaces `voters` and `learners`. */
   readonly configuration?: Configuration
   readonly zone?: string
+  /** The names in MEMBERS. */
+  readonly namedMembers?: readonly string[]
   readonly compareStoresMs?: number
 }
 
@@ -113,6 +115,7 @@ export class NodeKit {
       version: setup.version ?? testSettings.version,
       release: testSettings.release,
       settings: testSettings.settings,
+      ...(setup.namedMembers && { isPermanent: true, namedMembers: setup.namedMembers }),
       zone: setup.zone ?? null,
       compareStoresMs: setup.compareStoresMs,
       appUrl: 'http://n1.test',
@@ -229,11 +232,15 @@ export class NodeKit {
   }
 }
 
-/** Raises an empty store to this version without using up an index, so that a test's log needs no entry for it. */
+/** Raises an empty store to this version, so that a test's log needs no entry for it. */
 export function beginAtVersion(store: Store, version: number): void {
-  const payload = encodeStoreCommand({ op: 'version', version })
-  const unset = { term: 0, origin: 0, sequence: 0, key: null, traceparent: null }
-  store.apply(encodeEntry({ ...unset, ...timesAt(0), index: 1, kind: 'store', payload }))
+  applyBeforeLog(store, encodeStoreCommand({ op: 'version', version }), 0)
+}
+
+/** Changes a store that has applied no entry of the log, without using up an index. */
+export function applyBeforeLog(store: Store, payload: Uint8Array, timestampMs: number): void {
+  const unset = { term: 0, origin: 0, sequence: 0, key: null, traceparent: null, clusterTimeMs: 0 }
+  store.apply(encodeEntry({ ...unset, timestampMs, index: 1, kind: 'store', payload }))
   Object.assign(store.now, { index: 0 })
 }
 

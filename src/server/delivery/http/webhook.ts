@@ -131,7 +131,7 @@ export class Webhook implements ApplicationHooks {
       const headers = { 'raft-timeout-ms': String(this.#timeoutMs), 'raft-place': String(place) }
       const answer = this.#digestClient.request({ ...request, headers, onHeaders }).then(judgeDigestAnswer)
       const text: Promise<string> = answer.then((whole) => whole.digest)
-      // A library before release 0.10 sends no such header.
+      // An answer without that header counts only when it is complete.
       text.then(() => resolve(answer), reject)
     })
   }

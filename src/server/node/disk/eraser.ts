@@ -126,7 +126,7 @@ export class Eraser implements Duty {
   #delayOfAudit(): ErasureDelay | null {
     const { audit, erasureIndex } = this.#core.store
     if (!audit.lines.some((line) => line.index < erasureIndex && quotesText(line))) return null
-    return { reason: 'Its audit record keeps the text of a filter', remedy: 'Upgrade every member, and erase again' }
+    return { reason: 'Its audit record keeps the text of a filter', remedy: 'Erase again' }
   }
 
   #whyLogIsNotCompacted(): ErasureDelay {

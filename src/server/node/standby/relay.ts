@@ -190,7 +190,7 @@ export class Relay implements Duty {
         sendsSnapshot,
         leader,
         leaderCommit: Math.max(this.#lags.commitIndex, commitIndex),
-        ...(testimony && { testimony }),
+        testimony,
       })
     }
     const entries = hasEntries ? this.#core.readLog(index + 1, commitIndex, options.raft.maxMessageBytes) : []

@@ -154,7 +154,7 @@ export class PeerEvents implements TransportEvents {
   }
 
   /** Returns this node's log history for a handshake, from which the peer can detect that the two logs have forked. */
-  testimony(): Testimony | undefined {
+  testimony(): Testimony {
     return testify(this.#core)
   }
 

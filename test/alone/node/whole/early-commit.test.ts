@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../src/common/cluster-version.ts'
 import type { InstanceReport } from '../../../../src/server/node/shared/application-views.ts'
 import { instanceOf } from '../../../../src/server/store/application.ts'
 import { command, leader, memberReport, type NodeKit, testTimings, timeoutMs } from '../../../tools/node/node-kit.ts'
@@ -11,11 +10,9 @@ import { commit } from './store-changes.ts'
 
 const { heartbeatIntervalMs } = testTimings
 
-async function leaderAt(version: number): Promise<NodeKit> {
-  const kit = await leader({ version: since.earlyCommit, raft: { maxInFlightMessages: 8 } })
-  await commit(kit, { op: 'version', version })
+async function settled(): Promise<NodeKit> {
+  const kit = await leader({ raft: { maxInFlightMessages: 8 } })
   await kit.advanceAnswered(2 * heartbeatIntervalMs, 'n2', 'n3')
-  assert.equal(kit.node.store.version, version)
   return kit
 }
 
@@ -27,16 +24,14 @@ async function append(kit: NodeKit): Promise<number> {
   return kit.lastIndex
 }
 
-test('a leader tells of its durable entries only after the cluster version has risen', async () => {
-  for (const version of [since.earlyCommit - 1, since.earlyCommit]) {
-    const kit = await leaderAt(version)
-    const index = await append(kit)
-    assert.equal(kit.sent('AppendEntries').at(-1)?.toldIndex, version === since.earlyCommit ? index : undefined)
-  }
+test('a leader tells of its durable entries', async () => {
+  const kit = await settled()
+  const index = await append(kit)
+  assert.equal(kit.sent('AppendEntries').at(-1)?.toldIndex, index)
 })
 
 test('a leader does not refuse to skip a command that it has told of, but waits for the commit', async () => {
-  const kit = await leaderAt(since.earlyCommit)
+  const kit = await settled()
   const index = await append(kit)
   const skipping = watch(kit.node.skip(index, 'forced', timeoutMs))
   await kit.settle()
@@ -46,7 +41,7 @@ test('a leader does not refuse to skip a command that it has told of, but waits 
 })
 
 test('a repair clears the results of an instance through all that the leader has told of', async () => {
-  const kit = await leaderAt(since.earlyCommit)
+  const kit = await settled()
   await commit(kit, { op: 'repair', member: 'n2', from: 'n3' })
   const record = () => instanceOf(kit.node.store.application, 'n2')
   const instance: InstanceReport = {

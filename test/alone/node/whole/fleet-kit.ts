@@ -1,6 +1,5 @@
 // A node under test in a managed cluster.
 
-import { since } from '../../../../src/common/cluster-version.ts'
 import type { MemberReport } from '../../../../src/server/node/contract.ts'
 import type { FetchEntries } from '../../../../src/server/node/peer-messages.ts'
 import type { Configuration, Member } from '../../../../src/server/raft/configuration.ts'
@@ -12,15 +11,15 @@ export function managed(voters: readonly NodeId[], standbys: readonly NodeId[], 
   const member = (role: Member['role']) => (id: NodeId) => ({ id, peerAddress: `${id}:1`, role })
   const members = [...voters.map(member('voter')), ...standbys.map(member('standby'))]
   const configuration: Configuration = { members, maxVoters: 5 }
-  return { configuration, version: since.managedVoters, hasApplication: false, ...more }
+  return { configuration, hasApplication: false, ...more }
 }
 
-/** These members run this release, and report this. */
+/** Three voters with applications. Their leader has no need to append a configuration. */
+export const threeVoters = managed(['n1', 'n2', 'n3'], [], { hasApplication: true })
+
+/** These members report this. */
 export async function meet(kit: NodeKit, reports: Readonly<Record<NodeId, Partial<MemberReport>>>): Promise<void> {
-  for (const [id, report] of Object.entries(reports)) {
-    kit.transport.versions.set(id, since.managedVoters)
-    await kit.receive(memberReport(id, report))
-  }
+  for (const [id, report] of Object.entries(reports)) await kit.receive(memberReport(id, report))
 }
 
 export function fetchEntries(from: NodeId, index: number, fields: Partial<FetchEntries> = {}): FetchEntries {

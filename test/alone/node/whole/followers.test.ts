@@ -16,6 +16,9 @@ import {
 import { appendEntries, logOf } from '../../../tools/raft/kit/entries.ts'
 import { watch } from '../watched.ts'
 
+/** A leader with leases tells no follower what is durable, so followers learn only of commits. */
+const withoutEarlyCommit = { raft: { leaseReads: true } }
+
 test('a leader reads older, durable entries from storage for a follower that lags', async () => {
   const kit = await leader({ log: [1, 1, 1] }, ['n2'])
   const term = kit.node.currentTerm
@@ -58,7 +61,7 @@ test('delivery reads committed entries from memory, and older ones from storage'
 })
 
 test('a leader announces a commit immediately and once to each follower that is not patient', async () => {
-  const kit = await leader()
+  const kit = await leader(withoutEarlyCommit)
   await kit.receive(forwarded([1], { from: 'n2' }))
   await kit.answer('n2')
   assert.deepEqual(
@@ -76,7 +79,7 @@ test('a leader announces a commit immediately and once to each follower that is 
 })
 
 test('new entries carry the commit index, so the leader sends no separate announcement', async () => {
-  const kit = await leader()
+  const kit = await leader(withoutEarlyCommit)
   kit.node.proposeCommitted(command(), timeoutMs)
   await kit.settle()
   kit.node.proposeCommitted(command(), timeoutMs)

@@ -1,28 +1,19 @@
 // Changes the store of a node under test, which leads or follows n2.
 
 import assert from 'node:assert/strict'
-import { since } from '../../../../src/common/cluster-version.ts'
 import type { StoreCommand } from '../../../../src/server/store/command.ts'
 import { entry } from '../../../tools/entries.ts'
-import { follower, type KitSetup, leader, type NodeKit, testTimings, timeoutMs } from '../../../tools/node/node-kit.ts'
+import { type KitSetup, leader, type NodeKit, testTimings, timeoutMs } from '../../../tools/node/node-kit.ts'
 import { appendEntries } from '../../../tools/raft/kit/entries.ts'
 import { commandOf } from '../../../tools/store/store-kit.ts'
 import { watch } from '../watched.ts'
 
 type Command = Exclude<StoreCommand, { readonly op: 'set' }>
 
-const upgrade = { op: 'version', version: since.tables } as const
-
-export async function upgradedLeader(setup: KitSetup = {}): Promise<NodeKit> {
-  const kit = await leader({ version: since.tables, hasApplication: false, ...setup })
-  await commit(kit, upgrade)
+/** A leader without an application, whose duties have run. */
+export async function settledLeader(setup: KitSetup = {}): Promise<NodeKit> {
+  const kit = await leader({ hasApplication: false, ...setup })
   await kit.advanceAnswered(300, 'n2', 'n3')
-  return kit
-}
-
-export async function upgradedFollower(): Promise<NodeKit> {
-  const kit = await follower({ version: since.tables })
-  await replicate(kit, upgrade)
   return kit
 }
 

@@ -33,7 +33,7 @@ export const soonMs = 300
 export const neverMs = 1e9
 const electionTimeoutMaxMs = 2000
 const times = { timestampMs: 0, clusterTimeMs: 0 }
-const tick: Input = { type: 'tick', isFull: false, neededFrom: Number.POSITIVE_INFINITY, mayCommitEarly: true }
+const tick: Input = { type: 'tick', isFull: false, neededFrom: Number.POSITIVE_INFINITY }
 const emptyDisk: Disk = { hardState: { currentTerm: 0, votedFor: null }, snapshot: null, log: [] }
 
 export class Node {

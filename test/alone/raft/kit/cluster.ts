@@ -16,7 +16,6 @@ export interface ClusterSetup {
   readonly voters: number
   readonly learners?: number
   readonly seed?: number
-  readonly mayCommitEarly?: boolean
   readonly options?: Partial<RaftOptions>
   /** Options of single nodes, which override `options`. */
   readonly optionsOf?: Readonly<Record<NodeId, Partial<RaftOptions>>>
@@ -72,7 +71,6 @@ export class Cluster {
       ...(snapshot === undefined ? {} : { snapshot }),
       currentTerm: currentTerms?.[id] ?? log.at(-1) ?? snapshot?.lastIncluded.term ?? 0,
       options: { ...options, ...optionsOf?.[id] },
-      mayCommitEarly: this.#setup.mayCommitEarly ?? false,
       random: this.#random,
       clock: clockRates === undefined ? this.clock : new DriftingClock(this.clock, clockRates[id] ?? 1),
       watcher: this.invariants,

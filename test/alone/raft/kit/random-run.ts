@@ -41,7 +41,6 @@ export function randomRun(seed: number, steps: number): RunSummary {
     voters: random.pick([3, 3, 3, 5, 5, 1, 2]),
     learners: random.chance(0.2) ? 1 : 0,
     seed: seed + 1_000_003,
-    mayCommitEarly: seed % 5 !== 0,
     ...leases,
     // In some runs entries leave memory immediately, so that followers that lag are served from disk, or the window is
     // tiny.

@@ -120,7 +120,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
     ...bug(
       'quiet cluster forgets that it has outlasted a restore',
       'server/node/members/restore-recorder.ts',
-      'this.#writeEntry(mark, nowMs)',
+      'this.#writeEntry(nowMs)',
       '{}',
     ),
     directed: 'test/alone/node/whole/members/slow/later-restores.test.ts: writes one entry',

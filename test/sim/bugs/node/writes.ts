@@ -121,9 +121,9 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'another command taken for an uncommitted one with the same key',
-      'server/node/writes/repeated-keys.ts',
-      'kind === proposal.kind && isSame',
-      'kind === proposal.kind',
+      'server/node/writes/proposals.ts',
+      'store.isSame(pending, first)',
+      'store.appliedIndex > 0',
     ),
     directed:
       'test/alone/node/whole/writes/keys.test.ts: a different command with a used key is refused, whether or not the first one is committed',

@@ -38,7 +38,6 @@ export interface TestNodeSetup {
   readonly currentTerm?: number
   readonly votedFor?: NodeId | null
   readonly options?: Partial<RaftOptions>
-  readonly mayCommitEarly?: boolean
   readonly random?: () => number
   readonly clock?: TestClock
   readonly watcher?: Watcher
@@ -133,8 +132,7 @@ export class TestNode {
 
   tick(afterMs = 0, drain = true): void {
     if (afterMs !== 0) this.clock.nowMs += afterMs
-    const { mayCommitEarly = false } = this.#setup
-    this.step({ type: 'tick', isFull: this.isFull, neededFrom: this.neededFrom, mayCommitEarly }, drain)
+    this.step({ type: 'tick', isFull: this.isFull, neededFrom: this.neededFrom }, drain)
   }
 
   /** Proposes commands of these sizes in one input. Returns null when they were appended, and otherwise the reason. */

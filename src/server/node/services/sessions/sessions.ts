@@ -105,7 +105,7 @@ export class SessionService implements Duty, Service {
       else if (local === undefined) this.#core.hurry()
       local?.notice(notice)
     }
-    // Otherwise a job or a lock would wait for a relay's next batch, or on a follower of release 0.7 for a heartbeat.
+    // Otherwise a job or a lock would wait for a relay's next batch, or for the next heartbeat.
     for (const to of others) {
       if (raft.role.name === 'leader') this.#core.enqueue({ type: 'announceCommit', to })
       this.#relay.hurry(to)

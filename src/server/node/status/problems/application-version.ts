@@ -8,7 +8,6 @@ const reasons: Readonly<Record<VersionHolder['reason'], { readonly what: string;
   older: { what: 'an older application', next: 'Deploy the new version on NAMES.' },
   'not-answering': { what: 'no valid answer from the application', next: 'Start or fix the application on NAMES.' },
   unreachable: { what: 'not reachable', next: 'Start NAMES, or remove what is gone with `raft-sidecar remove`.' },
-  'older-sidecar': { what: 'an older sidecar', next: 'Upgrade raft-sidecar on NAMES.' },
   'no-application': { what: 'no application', next: 'Set APP_URL on NAMES.' },
   rehearsing: { what: 'the upgrade is not rehearsed yet', next: 'Wait for the rehearsal on NAMES.' },
   'rehearsal-failed': { what: 'a failed rehearsal', next: 'Halt the deployment, and run `raft-sidecar why` on NAMES.' },

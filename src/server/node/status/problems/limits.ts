@@ -112,8 +112,7 @@ export const watchedLimits: readonly Limit[] = [
     name: 'machine-queues',
     holder: 'The state machine',
     unit: 'outboxes',
-    remedy:
-      'Add jobs to fewer queues. Empty outboxes are freed only while every node and instance runs release 0.8 or later.',
+    remedy: 'Add jobs to fewer queues.',
     read: ofMachine('queues'),
   },
   {

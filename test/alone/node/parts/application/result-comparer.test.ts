@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../../src/common/cluster-version.ts'
 import { OwnResults } from '../../../../../src/server/node/application/own-results.ts'
 import { ResultComparer } from '../../../../../src/server/node/application/result-comparer.ts'
 import type { Core } from '../../../../../src/server/node/shared/core.ts'
@@ -13,7 +12,7 @@ function start(knownCommitIndex: number, applied: Record<string, number> = {}) {
   const sentTo: string[] = []
   const voters = ['n1', 'n2', 'n3']
   const transport = { send: ({ to }: { to: string }) => sentTo.push(to) }
-  const store = { version: since.instances, appliedIndex: 9, application: noApplication }
+  const store = { appliedIndex: 9, application: noApplication }
   const core = {
     voters,
     knownIds: voters,

@@ -2,17 +2,15 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../../src/common/cluster-version.ts'
 import { leader, memberReport, type NodeKit, timeoutMs } from '../../../../tools/node/node-kit.ts'
 import { setOf } from '../../../../tools/store/store-kit.ts'
 
 const periodMs = 2000
 
-async function leaderAt(version: number): Promise<NodeKit> {
-  const kit = await leader({ version, hasApplication: false, compareStoresMs: periodMs })
-  for (const id of ['n2', 'n3']) kit.transport.versions.set(id, version)
+async function comparing(): Promise<NodeKit> {
+  const kit = await leader({ hasApplication: false, compareStoresMs: periodMs })
+  await write(kit)
   await pass(kit, 2)
-  assert.equal(kit.node.status().clusterVersion, version)
   return kit
 }
 
@@ -27,28 +25,21 @@ async function write(kit: NodeKit): Promise<number> {
 }
 
 test('one comparison follows a write, and an idle cluster appends none', async () => {
-  const kit = await leaderAt(since.storeComparison)
+  const kit = await comparing()
   const index = await write(kit)
   await pass(kit, 4)
   assert.deepEqual([kit.lastIndex, digestsOf(kit).at(-1)?.index], [index + 1, index + 1])
 })
 
 test('steady writes get one comparison in each period', async () => {
-  const kit = await leaderAt(since.storeComparison)
+  const kit = await comparing()
   const before = kit.lastIndex
   for (let left = 100; left > 0; left--) await write(kit)
   assert.equal(kit.lastIndex - before - 100, 5)
 })
 
-test('no comparison enters the log before its cluster version', async () => {
-  const kit = await leaderAt(since.storeComparison - 1)
-  const index = await write(kit)
-  await pass(kit, 2)
-  assert.deepEqual([kit.lastIndex, digestsOf(kit)], [index, []])
-})
-
 test('the digest of another release does not count, and the journal gets a difference once', async () => {
-  const kit = await leaderAt(since.storeComparison)
+  const kit = await comparing()
   const digests = digestsOf(kit)
   const wrong = digests.map(({ index, digest }) => ({ index, digest: digest + 1 }))
   const outcomes = () => kit.events.flatMap((event) => (event.type === 'storesCompared' ? [event.outcome] : []))

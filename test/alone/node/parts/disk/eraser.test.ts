@@ -23,7 +23,7 @@ test('an erasure is not complete while the audit record keeps an earlier filter'
   }
   const erase = commandOf({ op: 'erase' })
   const before = await delayAfter(commandOf({ op: 'version', version: since.erasures }), search, erase)
-  assert.equal(before?.remedy, 'Upgrade every member, and erase again')
+  assert.equal(before?.remedy, 'Erase again')
   assert.deepEqual(await delayAfter(commandOf({ op: 'version', version: since.erasedFilters })), before)
   assert.equal(await delayAfter(erase, search), null)
 })

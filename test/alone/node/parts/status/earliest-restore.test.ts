@@ -80,11 +80,12 @@ test('the store of an earlier cluster version has no list of backups', () => {
 
 test('a node keeps 48 hours with regular backups, and decides against that only after its store has caught up', () => {
   const rules: PastRule[] = []
-  const store = { version: since.pastSegments - 1, backups: after([...two, saved('n2', 30)]), appliedIndex: 0 }
+  const store = { backups: noBackups, appliedIndex: 0 }
+  const backups = after([...two, saved('n2', 30)])
   const storage = { recovered: { lastIndex: 9 }, keepPast: (rule: PastRule) => rules.push(rule) }
   const core = { store, raft: { log: { lastIndex: 20 } }, options: { id: 'n1', storage }, unixMs: () => 49 * 3_600_000 }
   const watch = new PastWatch(core as unknown as Core)
-  for (const change of [{}, { appliedIndex: 9 }, { version: since.pastSegments }, {}, { backups: noBackups }]) {
+  for (const change of [{}, { appliedIndex: 9 }, { backups }, {}, { backups: noBackups }]) {
     Object.assign(store, change)
     watch.tick(0)
   }
@@ -94,7 +95,7 @@ test('a node keeps 48 hours with regular backups, and decides against that only 
     [null, false, true, false, false].map((isWanted, at) => ({
       isWanted,
       oldestMs: 3_600_000,
-      backupIndex: at < 3 ? 20 : undefined,
+      backupIndex: at === 2 ? 20 : undefined,
     })),
   )
 })

@@ -290,17 +290,6 @@ test('only commands of the application that are in the log can be skipped, and o
   assert.deepEqual(refused.map(problemOf), Array(3).fill('not-skippable'))
 })
 
-test('a listener on a node of release 0.7 counts as unknown, which stops only a strict skip', async () => {
-  const bench = new Bench()
-  Object.defineProperty(bench.member('n1').store, 'listeners', { value: { members: ids } })
-  bench.member('n3').delivery.stateOfCommand = async () => 'no-application'
-  const strict = bench.skip(2, 'strict')
-  await bench.advance(200)
-  const plain = bench.skip(2)
-  await bench.advance(200)
-  assert.deepEqual([problemOf(strict), plain.value?.applications.n3], ['member-unreachable', 'unknown'])
-})
-
 test('a strict skip refuses a command that only waits after the failing one', async () => {
   const bench = new Bench()
   bench.member('n1').delivery.stopsAt = 1

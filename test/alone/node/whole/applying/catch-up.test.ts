@@ -16,6 +16,7 @@ import {
 import { appendEntries, logOf } from '../../../../tools/raft/kit/entries.ts'
 import { commandOf } from '../../../../tools/store/store-kit.ts'
 import { watch } from '../../watched.ts'
+import { managed } from '../fleet-kit.ts'
 
 test('after a start, delivery waits until the store has applied the commit index of the leader', async () => {
   const kit = await started({ log: [1, 1, 1, 1] })
@@ -101,7 +102,9 @@ test('elections without a winner do not use up the limit for reads of clients', 
 })
 
 test('a lone leader whose own read finds no room does not ask again in every turn', async () => {
-  const kit = new NodeKit({ voters: ['n1'], log: [1, 1, 1], limits: { maxPendingProposals: 1 } })
+  const kit = new NodeKit(
+    managed(['n1'], [], { log: [1, 1, 1], limits: { maxPendingProposals: 1 }, hasApplication: true }),
+  )
   const disk = new EventEmitter()
   const read = kit.storage.read.bind(kit.storage)
   kit.storage.read = (...range) => once(disk, 'ready').then(() => read(...range))

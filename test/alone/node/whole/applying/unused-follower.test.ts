@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../../src/common/cluster-version.ts'
 import { usedForMs } from '../../../../../src/server/node/reads/reads.ts'
 import { command, follower, type KitSetup, momentMs, type NodeKit, timeoutMs } from '../../../../tools/node/node-kit.ts'
 import { watch } from '../../watched.ts'
@@ -12,7 +11,7 @@ import { opening, replicate } from '../store-changes.ts'
 /** The member n4 has a session. The read with which the follower has caught up is long past. */
 async function quiet(setup: KitSetup = {}): Promise<NodeKit> {
   const kit = await follower(managed(['n1', 'n2', 'n3'], ['n4', 'n5'], setup), 1)
-  await replicate(kit, { op: 'version', version: since.managedVoters }, opening('s', 'n4'))
+  await replicate(kit, opening('s', 'n4'))
   for (let waitedMs = 0; waitedMs <= usedForMs; waitedMs += momentMs) {
     await kit.advance(momentMs)
     await replicate(kit)
@@ -32,11 +31,11 @@ const waiting = ({ node }: NodeKit) => node.commitIndex - node.appliedIndex('sto
 
 test('an unused follower acknowledges entries immediately, and applies them at its next tick', async () => {
   const kit = await unused()
-  await kit.receive(fetchEntries('n5', 252))
+  await kit.receive(fetchEntries('n5', 251))
   await replicate(kit, sweep)
   await replicate(kit, sweep)
   const answer = kit.sent('AppendEntriesResponse').at(-1)
-  assert.deepEqual([answer?.success && answer.matchIndex, waiting(kit)], [254, 2])
+  assert.deepEqual([answer?.success && answer.matchIndex, waiting(kit)], [253, 2])
   await kit.advance(momentMs)
   assert.equal(waiting(kit), 0)
 })

@@ -19,6 +19,7 @@ import {
 } from '../../../../tools/node/node-kit.ts'
 import { appendEntries, logOf } from '../../../../tools/raft/kit/entries.ts'
 import { watch } from '../../watched.ts'
+import { threeVoters } from '../fleet-kit.ts'
 
 const { electionTimeoutMinMs, electionTimeoutMaxMs } = testTimings
 
@@ -128,6 +129,8 @@ test('a leader whose disk is full transfers leadership to a voter with room, and
 test('a leader refuses local and forwarded commands when no voter has room, and still answers reads', async () => {
   const kit = await leader()
   await allFull(kit)
+  // The followers acknowledge the record of the full disk.
+  await allFull(kit)
   const refused = watch(kit.node.propose(command(), timeoutMs))
   await kit.receive(forwarded([1, 2]))
   assert.equal(refused.state, 'storage-full/not_applied')
@@ -140,7 +143,7 @@ test('a leader refuses local and forwarded commands when no voter has room, and 
   await kit.answer('n2', 'n3')
   await kit.apply()
   assert.equal(read.state, 'resolved')
-  assert.equal(kit.lastIndex, 1)
+  assert.deepEqual([kit.lastIndex, kit.node.store.isDiskFull], [2, true], 'the log only records the full disk')
 })
 
 test('a leader without room accepts what frees space: deletes of its own clients and of others', async () => {
@@ -168,7 +171,7 @@ test('a leader without room accepts what frees space: deletes of its own clients
     'the delete may belong to the batch of the refused command, so its proposer decides',
   )
   await kit.receive({ ...message, proposals: [{ sequence: 2, key: null, traceparent: null, kind: 'store', payload }] })
-  assert.equal(kit.lastIndex, 3)
+  assert.equal(kit.lastIndex, 4, 'the no-op, the record of the full disk, and two deletes')
 })
 
 test('a leader without room answers two commands with one key, of which only the second frees space', async () => {
@@ -230,7 +233,7 @@ test('a full disk triggers a snapshot, and the log drops every entry that the sn
 })
 
 test('a full disk triggers a snapshot immediately, even right after a slow one', async () => {
-  const kit = await leader()
+  const kit = await leader(threeVoters)
   await kit.apply()
   kit.storage.shelf.gates.take.shut()
   watch(kit.node.takeSnapshot())

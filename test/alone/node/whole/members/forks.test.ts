@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../../src/common/cluster-version.ts'
 import { entry } from '../../../../tools/entries.ts'
 import { follower, leader, type NodeKit, started, tickMs } from '../../../../tools/node/node-kit.ts'
 import { appendEntries, logOf, rejected } from '../../../../tools/raft/kit/entries.ts'
@@ -11,7 +10,7 @@ import { history, ofFollower, ofLeader } from '../../../raft/kit/testimonies.ts'
 import { Outgoing } from '../../parts/disk/transfer-kit.ts'
 import { committedEntries, fetchEntries, managed, meet } from '../fleet-kit.ts'
 
-const setup = { version: since.histories, hasApplication: false }
+const setup = { hasApplication: false }
 /** Entries 1 to 5 are committed in term 1. */
 const holder = { ...setup, log: [1, 1, 1, 1, 1], base: { term: 0, index: 0 }, snapshot: { term: 1, index: 5 } }
 

@@ -13,6 +13,7 @@ import {
 } from '../../../../tools/node/node-kit.ts'
 import { disk } from '../../../../tools/statuses.ts'
 import { watch } from '../../watched.ts'
+import { threeVoters } from '../fleet-kit.ts'
 
 test('a node reports to its connected peers about twice per second', async () => {
   const kit = await follower()
@@ -96,7 +97,7 @@ test('a member counts as heard between two long heartbeats, but not after it has
 })
 
 test('a follower shows how far the leader has brought each member', async () => {
-  const leading = await leader()
+  const leading = await leader(threeVoters)
   await leading.advance(500 + momentMs)
   const { progress } = leading.sent('MemberReport').at(-1) ?? assert.fail()
   assert.deepEqual(

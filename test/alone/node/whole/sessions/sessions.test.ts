@@ -3,12 +3,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { SessionEvent, SessionListener } from '../../../../../src/server/node/contract.ts'
-import type { NodeKit } from '../../../../tools/node/node-kit.ts'
-import { commit, opening, replicate, upgradedFollower, upgradedLeader } from '../store-changes.ts'
+import { follower, type NodeKit } from '../../../../tools/node/node-kit.ts'
+import { commit, opening, replicate, settledLeader } from '../store-changes.ts'
 
 const lock = { op: 'lock', lock: 'l', session: 's', claim: 'c', waits: true } as const
 const ownEnd = { op: 'end-session', session: 's', run: 1, isOrderly: false }
-const ownUnlock = { op: 'unlock', session: 's', run: 1, lock: 'l', claim: 'c', token: 3 } as const
+const ownUnlock = { op: 'unlock', session: 's', run: 1, lock: 'l', claim: 'c', token: 2 } as const
+const ownSilence = { op: 'silence', sessions: ['s'], isSilent: true }
 
 class Client implements SessionListener {
   readonly events: SessionEvent[] = []
@@ -36,7 +37,7 @@ class Client implements SessionListener {
 
 /** A follower at the time 0. In its store, the session `s` holds a lock and a job. */
 async function holding(session: { run?: number; beginning?: number; member?: string } = {}): Promise<NodeKit> {
-  const kit = await upgradedFollower()
+  const kit = await follower()
   const changes = [{ op: 'add', queue: 'q', id: 'j', json: '1' }] as const
   await replicate(
     kit,
@@ -217,18 +218,21 @@ test('a pong promises only what the quorum has confirmed, and the session ends 1
   await passTo(kit, 9499, 'answered')
   assert.deepEqual(client.news(), ['pong'])
   await passTo(kit, 11_999, 'answered')
-  assert.deepEqual([client.news(), proposed(kit)], [['lost unconfirmed'], []])
+  assert.deepEqual([client.news(), proposed(kit)], [['lost unconfirmed'], [ownSilence]])
   await kit.advance(200)
-  assert.deepEqual([client.news(), proposed(kit), kit.node.sessions.ping('s', 8)], [['ended'], [ownEnd], false])
+  assert.deepEqual(
+    [client.news(), proposed(kit), kit.node.sessions.ping('s', 8)],
+    [['ended'], [ownSilence, ownEnd], false],
+  )
 })
 
 test('a broken stream of a client that pings frees nothing early', async () => {
   const { kit, client } = await connected(true)
   kit.node.sessions.detach('s', client)
   await passTo(kit, 9999, 'answered')
-  assert.deepEqual(proposed(kit), [])
+  assert.deepEqual(proposed(kit), [ownSilence])
   await kit.advance(200)
-  assert.deepEqual(proposed(kit), [ownEnd])
+  assert.deepEqual(proposed(kit), [ownSilence, ownEnd])
 })
 
 test('after a restart, a session continues when the log knows the new process', async () => {
@@ -236,19 +240,19 @@ test('after a restart, a session continues when the log knows the new process', 
   await passTo(kit, 9900, 'unanswered')
   const client = await connect(kit)
   const resume = { op: 'resume-session', session: 's', run: 1 } as const
-  assert.deepEqual([client.events, proposed(kit)], [[], [resume]])
+  assert.deepEqual([client.events, proposed(kit)], [[], [ownSilence, resume]])
   await replicate(kit, resume)
   assert.deepEqual(client.events[0], {
     type: 'synced',
-    locks: [{ lock: 'l', claim: 'c', fencingToken: 3 }],
-    jobs: [{ queue: 'q', id: 'j', token: 5 }],
+    locks: [{ lock: 'l', claim: 'c', fencingToken: 2 }],
+    jobs: [{ queue: 'q', id: 'j', token: 4 }],
   })
 })
 
 test('after a restart, a session ends when its client does not return within 10 s', async () => {
   const kit = await holding({ run: 0 })
   await passTo(kit, 10_400, 'unanswered')
-  assert.deepEqual(proposed(kit), [ownEnd])
+  assert.deepEqual(proposed(kit), [ownSilence, ownEnd])
 })
 
 test('a session does not continue on another member, or in a restored cluster', async () => {
@@ -257,7 +261,7 @@ test('a session does not continue on another member, or in a restored cluster', 
 })
 
 test('a leader asks the quorum for its own sessions, too', async () => {
-  const kit = await upgradedLeader()
+  const kit = await settledLeader()
   await commit(kit, opening('s', 'n1'), lock)
   const client = new Client(kit)
   await kit.advance(100)

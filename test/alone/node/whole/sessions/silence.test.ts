@@ -2,11 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { newestVersion, since } from '../../../../../src/common/cluster-version.ts'
+import { since } from '../../../../../src/common/cluster-version.ts'
 import { follower, leader, type NodeKit } from '../../../../tools/node/node-kit.ts'
 import { commit, elect, opening, propose, replicate } from '../store-changes.ts'
 
-const upgrade = { op: 'version', version: newestVersion } as const
 const adding = { op: 'transactions', list: [{ changes: [{ op: 'add', queue: 'q', id: 'j', json: '1' }] }] } as const
 
 function working(session: string) {
@@ -18,8 +17,8 @@ function stateOf(kit: NodeKit) {
 }
 
 test('the leader silences the sessions of a member 3 s after its last question, with one entry', async () => {
-  const kit = await leader({ version: newestVersion, hasApplication: false })
-  await commit(kit, upgrade, opening('s', 'n2'), working('s'))
+  const kit = await leader({ hasApplication: false })
+  await commit(kit, opening('s', 'n2'), working('s'))
   await kit.advanceAnswered(2900, 'n2', 'n3')
   const { lastIndex } = kit
   assert.equal(kit.node.store.sessions.isSilent('s'), false)
@@ -30,8 +29,8 @@ test('the leader silences the sessions of a member 3 s after its last question, 
 })
 
 test('a node silences its session that has no client, and ends the silence when the client returns', async () => {
-  const kit = await leader({ version: newestVersion, hasApplication: false })
-  await commit(kit, upgrade, opening('s', 'n1'), working('s'))
+  const kit = await leader({ hasApplication: false })
+  await commit(kit, opening('s', 'n1'), working('s'))
   await kit.advanceAnswered(3500, 'n2', 'n3')
   await commit(kit, adding)
   assert.equal(stateOf(kit), 'waiting')
@@ -40,11 +39,10 @@ test('a node silences its session that has no client, and ends the silence when 
   assert.equal(stateOf(kit), 'running')
 })
 
-test('the first job of a new leader goes to no session of an earlier cluster, even one of an earlier release', async () => {
-  const kit = await follower({ version: newestVersion })
-  for (const id of ['n2', 'n3']) kit.transport.versions.set(id, newestVersion)
+test('the first job of a new leader goes to no session of an earlier cluster, even in old data', async () => {
+  const kit = await follower({ storeVersion: since.silentSessions - 1 })
   const earlier = { ...opening('s', 'n3'), beginning: 7 }
-  await replicate(kit, { op: 'version', version: since.silentSessions - 1 }, earlier, working('s'))
+  await replicate(kit, earlier, working('s'))
   await elect(kit)
   propose(kit, adding)
   await kit.advanceAnswered(300, 'n2', 'n3')

@@ -2,21 +2,20 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../../src/common/cluster-version.ts'
 import { encodeStoreCommand } from '../../../../../src/server/store/command.ts'
 import { watch } from '../../watched.ts'
-import { commit, opening, upgradedLeader } from '../store-changes.ts'
+import { commit, opening, settledLeader } from '../store-changes.ts'
 
 const slots = (count: number) => ({ op: 'work', queue: 'q', session: 's', slots: count }) as const
 
 test('a node without workers has nothing to wait for', async () => {
-  const kit = await upgradedLeader()
+  const kit = await settledLeader()
   await commit(kit, opening('s', 'n1'))
   assert.equal(kit.node.announceStop(), false)
 })
 
 test('a node waits for a worker that has given up its slots in time, even if that is committed late', async () => {
-  const kit = await upgradedLeader()
+  const kit = await settledLeader()
   await commit(kit, opening('s', 'n1'))
   await commit(kit, slots(1))
   await commit(kit, { op: 'transactions', list: [{ changes: [{ op: 'add', queue: 'q', id: 'j', json: '1' }] }] })
@@ -43,8 +42,7 @@ test('a node waits for a worker that asks for its jobs only after it has said th
     [true, false],
     [false, true],
   ]) {
-    const kit = await upgradedLeader({ version: since.jobTransactions })
-    await commit(kit, { op: 'version', version: since.jobTransactions })
+    const kit = await settledLeader()
     const take = { op: 'take', queue: 'q', session: 's', count: 1 } as const
     await commit(kit, opening('s', 'n1'))
     await commit(kit, { op: 'transactions', list: [{ changes: [{ op: 'add', queue: 'q', json: '1' }, take] }] })

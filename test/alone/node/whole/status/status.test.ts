@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { floorVersion } from '../../../../../src/common/cluster-version.ts'
 import { findProblems } from '../../../../../src/server/node/status/diagnosis.ts'
 import {
   command,
@@ -199,8 +200,8 @@ test('the observer gets events for leaders, peers, saves, commits and applied co
 })
 
 test('the status names the members that hold the cluster version back', async () => {
-  const kit = await leader({ version: 6, learners: ['n4'] })
-  kit.transport.versions.set('n2', 6).set('n3', 5)
+  const kit = await leader({ version: floorVersion + 1, learners: ['n4'] })
+  kit.transport.versions.set('n2', floorVersion + 1)
   kit.transport.connected.delete('n4')
   assert.deepEqual(kit.node.status().upgradeWaitsFor, [
     { id: 'n3', reason: 'older-release' },
@@ -209,8 +210,8 @@ test('the status names the members that hold the cluster version back', async ()
 })
 
 test('a follower does not call a member unreachable that it does not try to reach', async () => {
-  const kit = await follower(managed(['n1', 'n2', 'n3'], ['n4'], { version: 8 }))
-  kit.transport.versions.set('n2', 8)
+  const kit = await follower(managed(['n1', 'n2', 'n3'], ['n4'], { version: floorVersion + 1 }))
+  kit.transport.versions.set('n2', floorVersion + 1)
   for (const id of ['n3', 'n4']) kit.transport.connected.delete(id)
   assert.deepEqual(kit.node.status().upgradeWaitsFor, [{ id: 'n3', reason: 'unreachable' }])
 })

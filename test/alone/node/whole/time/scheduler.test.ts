@@ -2,11 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../../src/common/cluster-version.ts'
 import { dueOf } from '../../../../../src/server/store/schedules.ts'
-import type { NodeKit } from '../../../../tools/node/node-kit.ts'
+import { follower, type NodeKit } from '../../../../tools/node/node-kit.ts'
 import { set } from '../../../../tools/store/driven-store.ts'
-import { commit, elect, propose, replicate, upgradedFollower, upgradedLeader } from '../store-changes.ts'
+import { commit, elect, propose, replicate, settledLeader } from '../store-changes.ts'
 
 /** The wall clock of a new kit. */
 const startMs = 1_000_000
@@ -28,7 +27,7 @@ async function runsAt(kit: NodeKit, seconds: number, answering = ['n2', 'n3']): 
 }
 
 test('a due time runs once, also when its commit is slow or the wall clock goes back', async () => {
-  const kit = await upgradedLeader()
+  const kit = await settledLeader()
   await commit(kit, schedule)
   assert.deepEqual(await runsAt(kit, 19.999), [])
   assert.deepEqual(await runsAt(kit, 20, []), [20])
@@ -41,14 +40,14 @@ for (const [missed, expected] of [
   ['skip', [140, 160, 180, 200]],
 ] as const) {
   test(`due times that are up to 60 s late all run, and older ones follow ${missed}`, async () => {
-    const kit = await upgradedLeader()
+    const kit = await settledLeader()
     await commit(kit, { ...schedule, missed })
     assert.deepEqual(await runsAt(kit, 200), expected)
   })
 }
 
 test('a single time runs once, even if it has passed and is set again', async () => {
-  const kit = await upgradedLeader()
+  const kit = await settledLeader()
   for (const seconds of [0, 100]) {
     await commit(kit, { ...schedule, timing: { kind: 'at', atMs: startMs - 500_000 } })
     assert.deepEqual(await runsAt(kit, seconds), [-500])
@@ -56,7 +55,7 @@ test('a single time runs once, even if it has passed and is set again', async ()
 })
 
 test('no command follows the deletion of its schedule, while other schedules run', async () => {
-  const kit = await upgradedLeader()
+  const kit = await settledLeader()
   await commit(kit, schedule, { ...schedule, name: 'other', timing: { kind: 'at', atMs: startMs + 7000 } })
   propose(kit, { op: 'unschedule', name: 'n' })
   await runsAt(kit, 20, [])
@@ -64,8 +63,8 @@ test('no command follows the deletion of its schedule, while other schedules run
 })
 
 test('no command follows a pause that is not committed yet, and it runs after the resume', async () => {
-  const kit = await upgradedLeader({ version: since.pausedSchedules })
-  await commit(kit, { op: 'version', version: since.pausedSchedules }, schedule)
+  const kit = await settledLeader()
+  await commit(kit, schedule)
   propose(kit, { op: 'pause-schedule', name: 'n' })
   await runsAt(kit, 20, [])
   assert.deepEqual(await runsAt(kit, 20), [])
@@ -74,7 +73,7 @@ test('no command follows a pause that is not committed yet, and it runs after th
 })
 
 test('a new leader continues where the log is, after its first entry is committed', async () => {
-  const kit = await upgradedFollower()
+  const kit = await follower()
   await replicate(kit, schedule, { op: 'due', name: 'n', dueMs: null, throughMs: startMs + 20_000 })
   assert.deepEqual(await runsAt(kit, 40), [])
   await elect(kit)
@@ -83,7 +82,7 @@ test('a new leader continues where the log is, after its first entry is committe
 })
 
 test('a schedule that this machine cannot read delays none of many others', async () => {
-  const kit = await upgradedLeader()
+  const kit = await settledLeader()
   const zones = ['Nowhere/Town', ...Array<string>(40).fill('UTC')]
   await commit(
     kit,
@@ -95,7 +94,7 @@ test('a schedule that this machine cannot read delays none of many others', asyn
 })
 
 test('a due time waits while the disk is full', async () => {
-  const kit = await upgradedLeader({ voters: ['n1'] })
+  const kit = await settledLeader({ voters: ['n1'] })
   await commit(kit, schedule)
   kit.storage.isFull = true
   assert.deepEqual(await runsAt(kit, 20), [])
@@ -104,7 +103,7 @@ test('a due time waits while the disk is full', async () => {
 })
 
 test('the jobs of a schedule wait while the store is full', async () => {
-  const kit = await upgradedLeader({ limits: { maxStoreBytes: 2000 } })
+  const kit = await settledLeader({ limits: { maxStoreBytes: 2000 } })
   const added = () => kit.node.store.queues.get('q')?.totals.added
   await commit(
     kit,

@@ -15,7 +15,7 @@ import {
 import { appendEntries } from '../../../../tools/raft/kit/entries.ts'
 import { set } from '../../../../tools/store/driven-store.ts'
 import { watch } from '../../watched.ts'
-import { commit, propose, upgradedLeader } from '../store-changes.ts'
+import { commit, propose, settledLeader } from '../store-changes.ts'
 
 const { heartbeatIntervalMs } = testTimings
 
@@ -30,8 +30,8 @@ async function wakeUps(kit: NodeKit, forMs: number): Promise<number> {
 }
 
 /** It has just sent a heartbeat. */
-async function quietLeader(): Promise<NodeKit> {
-  const kit = await upgradedLeader({ raft: { maxInFlightMessages: 2 } })
+async function quietLeader(leaseReads = false): Promise<NodeKit> {
+  const kit = await settledLeader({ raft: { maxInFlightMessages: 2, leaseReads } })
   await wakeUps(kit, 3000)
   kit.forget()
   while (kit.sent('AppendEntries').length === 0) await wakeUps(kit, 1)
@@ -84,7 +84,8 @@ test('a key expires within a tick of its time, wherever that lies between two he
 })
 
 test('a patient follower hears of a commit only when it begins to wait', async () => {
-  const kit = await quietLeader()
+  // With leases, no follower commits early.
+  const kit = await quietLeader(true)
   propose(kit, { op: 'sweep' })
   await kit.settle()
   const answer = (from: string) => matched({ from, term: kit.node.currentTerm, matchIndex: kit.lastIndex })

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { TransactionChange } from '../../../../../src/server/store/commands/transaction.ts'
-import type { NodeKit } from '../../../../tools/node/node-kit.ts'
+import { follower, type NodeKit } from '../../../../tools/node/node-kit.ts'
 import { set } from '../../../../tools/store/driven-store.ts'
-import { commit, elect, opening, propose, replicate, upgradedFollower, upgradedLeader } from '../store-changes.ts'
+import { commit, elect, opening, propose, replicate, settledLeader } from '../store-changes.ts'
 
 function ask(kit: NodeKit, from: string, readId: number): Promise<void> {
   return kit.receive({ type: 'ReadIndexRequest', from, to: 'n1', term: kit.node.currentTerm, readId })
@@ -21,7 +21,7 @@ async function membersAfter(kit: NodeKit, ms: number): Promise<readonly string[]
 }
 
 test('the sessions of a member end 10 s after its last question, even if it answers heartbeats', async () => {
-  const kit = await upgradedLeader()
+  const kit = await settledLeader()
   await commit(kit, opening('a', 'n2'), opening('b', 'n3'))
   assert.deepEqual(await membersAfter(kit, 2000), ['n2', 'n3'])
   await ask(kit, 'n2', 1)
@@ -30,7 +30,7 @@ test('the sessions of a member end 10 s after its last question, even if it answ
 })
 
 test('a node that is no longer a member gets no answer, and its sessions end although it keeps asking', async () => {
-  const kit = await upgradedLeader()
+  const kit = await settledLeader()
   await commit(kit, opening('a', 'n9'))
   assert.deepEqual(await membersAfter(kit, 5000), ['n9'])
   await ask(kit, 'n9', 1)
@@ -38,7 +38,7 @@ test('a node that is no longer a member gets no answer, and its sessions end alt
 })
 
 test('a new leader waits 10 s after its election', async () => {
-  const kit = await upgradedFollower()
+  const kit = await follower()
   await replicate(kit, opening('a', 'n3'))
   await elect(kit)
   assert.deepEqual(await membersAfter(kit, 9999), ['n3'])
@@ -46,7 +46,7 @@ test('a new leader waits 10 s after its election', async () => {
 })
 
 test('a member gets no answer while the end of its sessions is not committed', async () => {
-  const kit = await upgradedLeader()
+  const kit = await settledLeader()
   await commit(kit, opening('a', 'n3'))
   await membersAfter(kit, 9990)
   await kit.advance(100)
@@ -63,7 +63,7 @@ test('a member gets no answer while the end of its sessions is not committed', a
 })
 
 test('an idle leader records the time every 10 s while a key waits, and expires the key on time', async () => {
-  const kit = await upgradedLeader({ voters: ['n1'] })
+  const kit = await settledLeader({ voters: ['n1'] })
   await commit(kit, changing(set('a', { ttlMs: 15_000 })))
   const { lastIndex } = kit
   for (const [ms, keys, entries] of [
@@ -77,7 +77,7 @@ test('an idle leader records the time every 10 s while a key waits, and expires 
 })
 
 test('a delayed job is due by the wall clock, and only one sweep is in progress at a time', async () => {
-  const kit = await upgradedLeader()
+  const kit = await settledLeader()
   await commit(kit, changing({ op: 'add', queue: 'q', id: 'j', json: '1', delayMs: 60_000 }))
   kit.clock.wallMs += 60_000
   await kit.advance(300)
@@ -87,7 +87,7 @@ test('a delayed job is due by the wall clock, and only one sweep is in progress 
 })
 
 test('on a full disk, jobs are finished and keys expire, but nothing is added', async () => {
-  const kit = await upgradedLeader({ voters: ['n1'] })
+  const kit = await settledLeader({ voters: ['n1'] })
   const add = { op: 'add', queue: 'q', json: '1' } as const
   await commit(
     kit,

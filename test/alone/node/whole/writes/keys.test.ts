@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { newestVersion, since } from '../../../../../src/common/cluster-version.ts'
+import { floorVersion, newestVersion } from '../../../../../src/common/cluster-version.ts'
 import type { NewCommand } from '../../../../../src/server/node/contract.ts'
 import type { ForwardedProposal } from '../../../../../src/server/node/peer-messages.ts'
 import type { Entry, EntryId } from '../../../../../src/server/raft/entry.ts'
@@ -14,6 +14,7 @@ import { Store } from '../../../../../src/server/store/store.ts'
 import { encodeLines } from '../../../../../src/server/store/transaction-lines.ts'
 import { entry, type GivenFields } from '../../../../tools/entries.ts'
 import {
+  beginAtVersion,
   command,
   digest,
   follower,
@@ -135,7 +136,8 @@ test('a different command with a used key is refused, whether or not the first o
   assert.deepEqual([early.state, bytes.state, late.state], [reused, reused, reused])
   assert.deepEqual(
     repeatsIn(kit).map(({ repeats }) => repeats),
-    [[{ sequence: 1, first: null }], [{ sequence: 1, first: null }]],
+    [[{ sequence: 1, first: { term: 1, index: 2 } }], [{ sequence: 1, first: null }]],
+    'the proposer compares its command with an uncommitted entry',
   )
   assert.deepEqual(savedKeys(kit), ['a'])
   assert.equal(kit.node.counters().failed['idempotency-key-reused'], 3)
@@ -217,8 +219,7 @@ test('the leader names the entry of a numbered key also for another command, and
 })
 
 test('a repeat with a numbered key may have another form than its uncommitted first request', async () => {
-  const kit = await leader({ version: since.shortTransactions })
-  kit.transport.versions.set('n2', 8).set('n3', 8)
+  const kit = await leader()
   await kit.advanceAnswered(momentMs, 'n2', 'n3')
   const key = '~0123456789abcdef.1.1'
   const list = [{ changes: [{ op: 'set', key: 'k', json: '1' }] }] as const
@@ -339,11 +340,12 @@ test('a snapshot contains the idempotency keys', async () => {
   const parts: string[] = []
   assert(stored !== null)
   for await (const part of stored.store()) parts.push(Buffer.from(part).toString())
-  assert.match(parts.join(''), /\nk \["a",2,1,\d+,\d+,"json:\[1\]"\]\t\nend 2\n$/)
+  assert.match(parts.join(''), /\nk \["a",2,1,\d+,\d+,"json:\[1\]"\]\t\nt .*\nend 3\n$/)
 })
 
 async function storeTextOf(...entries: readonly Entry[]): Promise<string> {
   const store = new Store(digest, null)
+  beginAtVersion(store, floorVersion)
   for (const entry of entries) store.apply(entry)
   const parts: string[] = []
   for await (const part of encodeStore(store.copy(), async () => {})) parts.push(Buffer.from(part).toString())

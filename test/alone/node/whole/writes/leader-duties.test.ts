@@ -2,10 +2,14 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { floorVersion } from '../../../../../src/common/cluster-version.ts'
 import { minKeyLifetimeMs } from '../../../../../src/server/store/idempotency-table.ts'
 import { command, leader, type NodeKit, testTimings, tickMs, timeoutMs } from '../../../../tools/node/node-kit.ts'
 import { commandOf } from '../../../../tools/store/store-kit.ts'
 import { watch } from '../../watched.ts'
+import { threeVoters } from '../fleet-kit.ts'
+
+const next = floorVersion + 1
 
 /** The store commands in the log, as text. */
 function duties(kit: NodeKit): string[] {
@@ -51,28 +55,25 @@ test('a cluster that is full of idempotency keys accepts new ones after a minute
 })
 
 test('the cluster version rises only when every member is connected and supports the next version', async () => {
-  const kit = await leader({ version: 6 })
+  const kit = await leader({ version: next })
   const { versions, connected } = kit.transport
-  versions.set('n2', 6).set('n3', 5)
+  versions.set('n2', next).set('n3', next)
   connected.delete('n3')
   await kit.advanceAnswered(1000, 'n2', 'n3')
-  assert.equal(kit.node.store.version, 0)
+  assert.equal(kit.node.store.version, floorVersion)
+  versions.set('n3', floorVersion)
   connected.add('n3')
   await kit.advanceAnswered(1000, 'n2', 'n3')
-  assert.equal(kit.node.store.version, 5)
-  versions.set('n3', 6)
+  assert.equal(kit.node.store.version, floorVersion)
+  versions.set('n3', next)
   await kit.advanceAnswered(1000, 'n2', 'n3')
-  assert.deepEqual(duties(kit), [
-    '{"op":"version","version":5}',
-    '{"op":"version","version":6}',
-    '{"op":"limit-bytes","maxBytes":1073741824}',
-  ])
-  assert.equal(kit.node.status().clusterVersion, 6)
+  assert.deepEqual(duties(kit), [`{"op":"version","version":${next}}`])
+  assert.equal(kit.node.status().clusterVersion, next)
 })
 
 test('a node whose release is too old for the cluster stops, and says what to install', async () => {
-  const kit = await leader({ voters: ['n1'], version: 5 }, [])
-  const raised = { kind: 'store', payload: commandOf({ op: 'version', version: 6 }) } as const
+  const kit = await leader({ voters: ['n1'] }, [])
+  const raised = { kind: 'store', payload: commandOf({ op: 'version', version: next }) } as const
   watch(kit.node.propose(raised, timeoutMs))
   await kit.settle()
   assert.deepEqual(
@@ -80,40 +81,40 @@ test('a node whose release is too old for the cluster stops, and says what to in
     [
       [
         65,
-        'Cannot run: the cluster uses version 6, and this release supports versions up to 5. Install the release of the other members.',
+        `Cannot run: the cluster uses version ${next}, and this release supports versions up to ${floorVersion}. Install the release of the other members.`,
       ],
     ],
   )
 })
 
 test('a connected node that is not a member does not hold the cluster version back', async () => {
-  const kit = await leader({ version: 6 })
+  const kit = await leader({ ...threeVoters, version: next })
   const { transport } = kit
   transport.setMembers([...transport.members, { id: 'n4', peerAddress: 'n4:1', role: 'voter' }])
-  transport.versions.set('n2', 6).set('n3', 6).set('n4', 5)
+  transport.versions.set('n2', next).set('n3', next).set('n4', floorVersion)
   transport.connected.add('n4')
   await kit.advanceAnswered(1000, 'n2', 'n3')
-  assert.equal(transport.peers().find(({ id }) => id === 'n4')?.version, 5)
-  assert.equal(kit.node.store.version, 6)
+  assert.equal(transport.peers().find(({ id }) => id === 'n4')?.version, floorVersion)
+  assert.equal(kit.node.store.version, next)
 })
 
 test('a version that could not be appended is decided again, because the members may have changed', async () => {
-  const kit = await leader({ version: 6 })
+  const kit = await leader({ version: next })
   const { versions } = kit.transport
-  versions.set('n2', 6).set('n3', 5)
+  versions.set('n2', next).set('n3', floorVersion)
   await kit.advanceAnswered(1000, 'n2', 'n3')
   // The leader appends nothing until this transfer has failed.
   watch(kit.node.transferLeadership('n2', timeoutMs))
   await kit.advanceAnswered(900, 'n2', 'n3')
-  versions.set('n3', 6)
+  versions.set('n3', next)
   await kit.advanceAnswered(2 * tickMs, 'n2', 'n3')
-  versions.set('n3', 5)
+  versions.set('n3', floorVersion)
   await kit.advanceAnswered(5000, 'n2', 'n3')
-  assert.equal(kit.node.store.version, 5)
+  assert.equal(kit.node.store.version, floorVersion)
 })
 
 test('the leader raises the version under load, while its clock runs on within a turn', async (t) => {
-  const kit = await leader({ version: 6 })
+  const kit = await leader({ version: next })
   const { clock, transport } = kit
   const monotonicMs = clock.monotonicMs.bind(clock)
   let readings = 0
@@ -127,7 +128,7 @@ test('the leader raises the version under load, while its clock runs on within a
     }),
   )
   await kit.advanceAnswered(1000, 'n2', 'n3')
-  transport.versions.set('n2', 6).set('n3', 6)
+  transport.versions.set('n2', next).set('n3', next)
   await kit.advanceAnswered(2000, 'n2', 'n3')
-  assert.equal(kit.node.store.version, 6)
+  assert.equal(kit.node.store.version, next)
 })

@@ -2,13 +2,12 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../../../src/common/cluster-version.ts'
+import { newestVersion, since } from '../../../../../../src/common/cluster-version.ts'
 import { findProblems, sentencesOf } from '../../../../../../src/server/node/status/diagnosis.ts'
-import { spokenVersions } from '../../../../../../src/server/peers/handshake/protocol-version.ts'
 import { encodeStoreCommand } from '../../../../../../src/server/store/command.ts'
 import { limits } from '../../../../../../src/server/store/commands/limits.ts'
 import type { TableCommand } from '../../../../../../src/server/store/commands/table-command.ts'
-import { leader, tickMs, timeoutMs } from '../../../../../tools/node/node-kit.ts'
+import { applyBeforeLog, NodeKit, testTimings, tickMs, timeoutMs } from '../../../../../tools/node/node-kit.ts'
 import { settings } from '../../../../../tools/statuses.ts'
 
 type Definition = Omit<Extract<TableCommand, { readonly op: 'schedule' }>, 'op' | 'name' | 'json'>
@@ -21,18 +20,19 @@ function cron(expression: string): Definition['timing'] {
   return { kind: 'cron', cron: expression, timezone: 'Europe/London' }
 }
 
-/** The schedules are named s0, s1, and so on. */
-async function leaderWith(definitions: readonly Definition[], version = spokenVersions.newest) {
-  const kit = await leader({ voters: ['n1'], version, hasApplication: false }, [])
+/** The schedules are named s0, s1, and so on. With `oldVersion`, the node starts with old data that holds them. */
+async function leaderWith(definitions: readonly Definition[], oldVersion?: number) {
+  const commands = definitions.map((definition, at) => {
+    const payload = encodeStoreCommand({ op: 'schedule', name: `s${at}`, ...definition, json: '1' })
+    return { kind: 'store', payload, key: null, traceparent: null } as const
+  })
+  const kit = new NodeKit({ voters: ['n1'], storeVersion: oldVersion ?? newestVersion, hasApplication: false })
   kit.clock.wallMs = startMs
-  await kit.advance(tickMs)
-  for (let from = 0; from < definitions.length; from += 50) {
-    const commands = definitions.slice(from, from + 50).map((definition, at) => {
-      const payload = encodeStoreCommand({ op: 'schedule', name: `s${from + at}`, ...definition, json: '1' })
-      return { kind: 'store', payload, key: null, traceparent: null } as const
-    })
-    await kit.finish(kit.node.proposeBatch(commands, 'applied', timeoutMs))
-  }
+  for (const command of oldVersion === undefined ? [] : commands.splice(0))
+    applyBeforeLog(kit.node.store, command.payload, startMs)
+  await kit.finish(kit.node.start())
+  await kit.advance(testTimings.electionTimeoutMaxMs)
+  while (commands.length > 0) await kit.finish(kit.node.proposeBatch(commands.splice(0, 50), 'applied', timeoutMs))
   assert.equal(kit.node.store.schedules.size, definitions.length)
 
   /** Sets the wall clock to this time after the start, and runs the ticks of `forMs`. */

@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../../../src/common/cluster-version.ts'
 import { exitCodes, FatalError, SnapshotError, StorageFullError } from '../../../../../../src/server/base/errors.ts'
 import { encodeSet } from '../../../../../../src/server/store/command.ts'
 import {
@@ -244,8 +243,8 @@ test('no snapshot is ahead of a log that is the only copy of the application’s
 
 /** A follower that has applied one entry, and whose leader answers no more. */
 async function cutOff(): Promise<NodeKit> {
-  const kit = await follower({ hasApplication: false, version: since.listeners }, 1)
-  await replicate(kit, { op: 'version', version: since.listeners }, { op: 'sweep' })
+  const kit = await follower({ hasApplication: false }, 1)
+  await replicate(kit, { op: 'sweep' }, { op: 'sweep' })
   return kit
 }
 
@@ -278,9 +277,9 @@ for (const [end, cause, outcome] of [
   ['the node stops', (kit: NodeKit) => void kit.node.stop(), undefined],
 ] as const) {
   test(`with listeners, a snapshot that is ahead of the log waits until ${end}`, async () => {
-    const kit = await follower({ hasApplication: false, version: since.listeners }, 1)
+    const kit = await follower({ hasApplication: false }, 1)
     const listeners = { op: 'listeners', members: ['n3'], lastCommand: 0 } as const
-    await replicate(kit, { op: 'version', version: since.listeners }, listeners)
+    await replicate(kit, { op: 'sweep' }, listeners)
     kit.storage.holdsSaves = true
     await replicate(kit, listeners)
     await kit.advance(tickMs)

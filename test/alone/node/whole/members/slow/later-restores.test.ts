@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../../../src/common/cluster-version.ts'
 import type { Visited } from '../../../../../../src/server/node/ports.ts'
 import { findProblems } from '../../../../../../src/server/node/status/diagnosis.ts'
 import { beginningAfter, timeOfBeginning } from '../../../../../../src/server/raft/beginning.ts'
@@ -138,8 +137,7 @@ test('a follower that has had a leader beside the restore stands when it loses t
 })
 
 test('a leader beside a restore keeps leading, and writes one entry as soon as its clock has passed the restore', async () => {
-  const kit = await leader({ discovery, version: since.tables })
-  for (const id of ['n2', 'n3']) kit.transport.versions.set(id, since.tables)
+  const kit = await leader({ discovery })
   await kit.advanceAnswered(2000, 'n2', 'n3')
   const before = kit.lastIndex
   restoreBeside(kit, restored({ after: begunAt(todayMs + 5000) }))
@@ -150,16 +148,6 @@ test('a leader beside a restore keeps leading, and writes one entry as soon as i
     await kit.advanceAnswered(3000, 'n2')
     assert.deepEqual([kit.lastIndex, kit.node.leader()?.self], [before + 1, true])
   }
-})
-
-// Seed 473653219: a founder was restored before it had reached the first leader.
-test('a leader beside a restore also writes that entry while its cluster has no version', async () => {
-  const kit = await leader({ discovery }, ['n2'])
-  restoreBeside(kit)
-  const before = kit.lastIndex
-  await kit.advanceAnswered(6000, 'n2')
-  const { clusterVersion, commitIndex } = kit.node.status()
-  assert.deepEqual([clusterVersion, kit.lastIndex, commitIndex], [0, before + 1, before + 1])
 })
 
 test('a restored node does not advise its own reset until the old members have a leader', async () => {

@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../../../../src/common/cluster-version.ts'
 import type { MemberReport } from '../../../../../../src/server/node/contract.ts'
 import {
   command,
@@ -17,16 +16,12 @@ import {
 import { disk } from '../../../../../tools/statuses.ts'
 import { watch } from '../../../watched.ts'
 import { managed, meet, wanted } from '../../fleet-kit.ts'
-import { commit } from '../../store-changes.ts'
 
 const three = ['n1', 'n2', 'n3']
 const raft = { replaceAfterMs: 6000 }
 
 async function leading(standbys: readonly string[], more: KitSetup = {}): Promise<NodeKit> {
-  const kit = await leader(managed(three, standbys, { raft, ...more }))
-  for (const id of [...three, ...standbys]) kit.transport.versions.set(id, since.managedVoters)
-  await commit(kit, { op: 'version', version: since.managedVoters })
-  return kit
+  return await leader(managed(three, standbys, { raft, ...more }))
 }
 
 /** Time passes. The members in `fetching` report that they keep up, and they and those in `answering` answer. */
@@ -59,7 +54,8 @@ test('the leader sends nothing to a member that stands by', async () => {
 })
 
 test('the source of a member learns at once that a command of that member is committed', async () => {
-  const kit = await leading(['n4'])
+  // With leases, no follower commits early.
+  const kit = await leading(['n4'], { raft: { ...raft, leaseReads: true } })
   await pass(kit, 500, ['n2', 'n3'], { n4: { source: 'n3' } })
   await kit.receive(forwarded([1], { from: 'n4' }))
   const answer = matched({ from: 'n2', term: 1, matchIndex: kit.lastIndex })
@@ -158,12 +154,6 @@ test('a member that leaves is added again when it calls, unless it is stopping o
 test('one of the last three voters does not leave', async () => {
   const kit = await leading([])
   assert.equal(await kit.finish(kit.node.leave(timeoutMs)), 'no other member can take over its vote')
-})
-
-test('the number of voters cannot be set before every member supports it', async () => {
-  const kit = await leader()
-  const setting = kit.finish(kit.node.changeMembers({ kind: 'voters', maxVoters: 7 }, timeoutMs, false))
-  await assert.rejects(setting, { code: 'upgrade-pending' })
 })
 
 test('leadership leaves a zone in which half of the members have failed, and avoids another such zone', async () => {

@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import type { ApplicationStatus, MemberReport } from '../../../../../../src/server/node/contract.ts'
 import { follower, leader, memberReport, type NodeKit, testTimings } from '../../../../../tools/node/node-kit.ts'
 import { application, disk } from '../../../../../tools/statuses.ts'
+import { threeVoters } from '../../fleet-kit.ts'
 
 const broken = 'connection refused'
 
@@ -144,7 +145,7 @@ test('a follower reports a voter without a leader only while it reaches all vote
 })
 
 test('an application that recovers within 3 s keeps its leader', async () => {
-  const kit = await leader()
+  const kit = await leader(threeVoters)
   kit.delivery.appliedIndex = kit.lastIndex
   for (let i = 0; i < 5; i++) {
     kit.delivery.blocked = broken
@@ -178,7 +179,7 @@ test('a node that was given leadership hands it over as quickly as an elected on
 
 /** A leader whose application has worked for a while. */
 async function workingLeader(): Promise<NodeKit> {
-  const kit = await leader()
+  const kit = await leader(threeVoters)
   kit.delivery.appliedIndex = kit.lastIndex
   await pass(kit, 20_000, { n2: {}, n3: {} })
   return kit
