@@ -26,7 +26,7 @@ test('a preferred member takes the lead, and an operator overrides the prioritie
   await cluster.kill('n1', 'SIGTERM')
   n1.env = { ...n1.env, LEADER_PRIORITY: '2' }
   cluster.start('n1')
-  await says(/^Preferred +n1 does not lead: it must wait \d+ s$/m)
+  await says(/^Preferred +n1 does not lead: it must wait \d+s$/m)
 
   assert.equal((await command(n2, 'transfer', 'n3')).exitCode, 0)
   await says(/^Preferred +n1 does not lead: an operator has chosen the leader$/m)
