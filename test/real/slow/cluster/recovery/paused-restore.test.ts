@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { ClusterProcesses, type Status } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
+import { floorVersion } from '../../../../../src/common/cluster-version.ts'
 import { createClient } from '../../../../../src/js/client/client.ts'
 import { runAt } from '../../../../tools/cli/command-line.ts'
 import { command } from '../../../../tools/cluster/command.ts'
@@ -113,6 +114,8 @@ async function restorePaused(t: TestContext, cluster: ClusterProcesses): Promise
   assert.match(await ok('verify', backup), /is intact.*^held \(paused\) +1 /ms)
   const restored = await command(sidecar, 'restore', backup, '--paused')
   assert.equal(restored.exitCode, 0, restored.error)
+  const floorThenPause = new RegExp(`"op":"version","version":${floorVersion}}\\n.*"op":"pause-all"`)
+  assert.match(await ok('log', 'dump', sidecar.dataDir), floorThenPause)
   cluster.start('n1')
   await cluster.serve()
 
