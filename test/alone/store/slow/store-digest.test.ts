@@ -64,7 +64,7 @@ test('a job with hundreds of steps has the same digest on a node that has restar
   assert.notEqual(await digestOf(other), await digestOf(kit.store))
 })
 
-for (const version of [since.tables, since.managedVoters, since.shortJobRows]) {
+for (const version of [6, 7, 8]) {
   test(`a snapshot that a release of version ${version} wrote has the digest of its log`, async () => {
     const read = (name: string) =>
       readFileSync(new URL(`../fixtures/cluster-version-${version}/${name}.txt`, import.meta.url), 'utf8')
