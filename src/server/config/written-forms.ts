@@ -40,10 +40,15 @@ export function plainForm(name: string, written: string, workingDirectory: strin
 export function checkMeaning(name: string, value: string, workingDirectory: string, problems: SettingProblems): void {
   // Node.js has already decoded the environment, and has put U+FFFD for each byte that is not UTF-8.
   if (value.includes('\ufffd')) problems.add(name, undefined, 'is not UTF-8 text: save the file that sets it as UTF-8')
+  // Earlier releases kept their data under that misread name. Without it, the node would start empty.
+  const misread = value.replace(/[^ -~]/g, '\ufffd')
+  const exists = (path: string) => existsSync(resolve(workingDirectory, path))
+  if (name === 'DATA_DIR' && !exists(value) && exists(misread))
+    problems.add(name, undefined, `does not exist, but ${misread} does, whose name was misread: rename that directory`)
   // Its query may hold a secret.
   if (name === 'APP_WEBHOOK_URL') checkSecret(name, value, problems)
   const isPath = /^TLS_|_(?:DIR|FILE)$/.test(name)
-  if (isPath && /^~|\$[A-Z{]|%[A-Z_]+%/.test(value) && !existsSync(resolve(workingDirectory, value)))
+  if (isPath && /^~|\$[A-Z{]|%[A-Z_]+%/.test(value) && !exists(value))
     problems.add(name, undefined, 'has a ~ or a variable, which only a shell replaces: write the whole path')
   if (/^\d{1,3}\.000$/.test(value) && 'minimum' in Object(settings.properties[name as SettingName]))
     problems.warn(`${name}=${value} counts as ${Number(value)}: write a number without a separator of thousands`)

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
@@ -107,6 +107,13 @@ test('a variable is refused if a shell has read it from a file in Latin-1', () =
   const script = `DATA_DIR=$(printf 'z\\374rich') "$0" -p process.env.DATA_DIR`
   const DATA_DIR = execFileSync('sh', ['-c', script, process.execPath], { encoding: 'utf8' })
   assert.throws(() => load({ DATA_DIR }), /DATA_DIR is not UTF-8 text: save the file that sets it as UTF-8/)
+})
+
+test('a node does not start empty beside data whose directory was named from a file in Latin-1', () => {
+  mkdirSync(join(directory, 'k\ufffdln'))
+  assert.throws(() => load({ DATA_DIR: 'köln' }), /DATA_DIR does not exist, but k\ufffdln does.*rename that directory/)
+  renameSync(join(directory, 'k\ufffdln'), join(directory, 'köln'))
+  assert.equal(load({ DATA_DIR: 'köln' }).dataDir, join(directory, 'köln'))
 })
 
 test('a node keeps the data that it has under an odd name', () => {
