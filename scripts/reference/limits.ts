@@ -2,6 +2,7 @@
 
 import { maxJobResultBytes } from '../../src/cli/programs/job-handlers.ts'
 import { machineLimits } from '../../src/common/machine-limits.ts'
+import { formatSize } from '../../src/common/size.ts'
 import { maxAwaitedMessages, maxHoldReasonLength, maxStepNameLength, maxWaits } from '../../src/common/workflow.ts'
 import { maxEventChars } from '../../src/js/client/calls/event-stream.ts'
 import { maxDepth } from '../../src/js/machine/flaws.ts'
@@ -14,7 +15,6 @@ import { maxUnsentBytes, patientTimeouts, readerTimeoutMs, smallAnswerBytes } fr
 import { maxAwaited } from '../../src/server/api/jobs/job-waits.ts'
 import { maxFounders } from '../../src/server/config/members.ts'
 import { settings } from '../../src/server/config/settings.ts'
-import { formatSize } from '../../src/common/size.ts'
 import { maxResultBytes } from '../../src/server/delivery/results.ts'
 import { maxJsonDepth } from '../../src/server/json/json.ts'
 import { maxMembers } from '../../src/server/node/members/member-changes.ts'

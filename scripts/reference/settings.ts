@@ -1,9 +1,9 @@
 // docs/reference/settings.md: the comments of .env.example, with the defaults and valid values of the schema.
 
 import { readFileSync } from 'node:fs'
+import { formatSize } from '../../src/common/size.ts'
 import { sizeRanges } from '../../src/server/config/config.ts'
 import { knownNames, settings, sharedSettings } from '../../src/server/config/settings.ts'
-import { formatSize } from '../../src/common/size.ts'
 import { code, number, page, withCode } from './markdown.ts'
 
 interface Schema {

@@ -7,8 +7,8 @@
 
 import assert from 'node:assert/strict'
 import { newestVersion, since } from '../../../../src/common/cluster-version.ts'
-import { settings } from '../../../../src/server/config/settings.ts'
 import { parseSizeBytes } from '../../../../src/common/size.ts'
+import { settings } from '../../../../src/server/config/settings.ts'
 import { encodeStoreCommand } from '../../../../src/server/store/command.ts'
 import type { TableCommand } from '../../../../src/server/store/commands/table-command.ts'
 import type { Store } from '../../../../src/server/store/store.ts'
