@@ -23,8 +23,8 @@ Commands:
       The same, but the node is neither started nor restarted.
   NAME --backup-log=never|with-backups|every-minute
       Choose when the log is saved beside the backups, and copied with them. A
-      new service has with-backups, and one from before release 0.10 has never.
-      The choice stays until you change it. You can give it among the settings.
+      new service has with-backups. The choice stays until you change it. You
+      can give it among the settings.
   --restart NAME [--node-only]
       Restart the node, and wait until it is ready. The installer refuses if the
       node does not answer, or if the other nodes need it for their majority.
@@ -33,7 +33,8 @@ Commands:
   --upgrade
       Restart each running service in the same way, after you have installed
       another release. Installing a package never restarts a node, and neither
-      does Ubuntu's needrestart.
+      does Ubuntu's needrestart. If a running node is too old for a rolling
+      upgrade, stop all nodes, and run `raft-sidecar-install NAME` on each.
   --hand-over NAME FILE
       Give the application its token from this file of tokens, before the node
       requires it. Restart the application afterwards.
@@ -230,8 +231,6 @@ check_systemd() {
 }
 
 install_units() {
-  check_systemd
-  find_node
   # Another copy on the PATH may hide the one that the operator has just installed.
   earlier=$(sed -En 's#^ExecStart=([^ ]* )?([^ ]*)/(dist/main.js|bin/raft-sidecar) run$#\2#p' "$units/raft-sidecar@.service" 2>/dev/null || true)
   [ "${earlier:-$package}" = "$package" ] ||
@@ -240,7 +239,7 @@ install_units() {
     put "$units/$unit" 644 "$(sed -E "s#(^ExecStart=-?|^ExecStartPost=.* )raft-sidecar( |\$)#\\1${launcher:-$node $program}\\2#
       /^Exec/s# raft-sidecar-install # /bin/sh $package/scripts/install.sh #" "$package/systemd/$unit")"
   done
-  # With the unit of release 0.6, systemd 247 has created these for root alone.
+  # Under an earlier unit, systemd 247 may have created these for root alone.
   for parent in /var/lib/raft-sidecar /run/raft-sidecar; do [ ! -d "$parent" ] || chmod go+x "$parent"; done
   install -d -m 755 "${needrestart%/*/*}" "${needrestart%/*}"
   put "$needrestart" 644 "# A node may restart only while the others have a majority. Use: raft-sidecar-install --restart NAME
@@ -256,16 +255,23 @@ check_value() { # NAME VALUE
   esac
 }
 
-# Prints the value of a setting in `env`, without quotes and spaces.
+# Prints the value of a setting in `env`, as the node reads it. The search only saves the start of a program.
 saved_value() { # NAME
-  [ ! -e "$env" ] || sed -n "s/^[[:space:]]*$1[[:space:]]*=//p" "$env" | tail -n 1 | tr -d "\"'[:space:]"
+  ! grep -qs "$1" "$env" || agent --get "$env" "$1"
+}
+
+# Removes a secret from `env`, and the setting that names its file.
+remove_secret() { # NAME
+  ! grep -q "$1" "$env" || agent --set "$env" "$1" "$1_FILE"
 }
 
 # Refuses addresses of the application with which the node would not start again.
 check_application_urls() { # [SETTING=VALUE ...]
-  saved_hooks=$(saved_value APP_URL | sed '/^none$/d')
+  saved_hooks=$(saved_value APP_URL)
+  [ "$saved_hooks" != none ] || saved_hooks=
+  saved_listener=$(saved_value APP_WEBHOOK_URL)
   hooks=$saved_hooks
-  listener=$(saved_value APP_WEBHOOK_URL)
+  listener=$saved_listener
   for setting; do
     value=${setting#*=}
     case $setting in
@@ -283,7 +289,7 @@ check_application_urls() { # [SETTING=VALUE ...]
   [ -z "$saved_hooks" ] || [ -n "$hooks$listener" ] ||
     fail "Cannot empty APP_URL: the next snapshots and backups of raft-sidecar@$name would lack the state of its hooks. Give the URL, or APP_URL=none to give up that state"
   [ -n "$listener" ] || return 0
-  [ -z "$saved_hooks" ] || [ -n "$(saved_value APP_WEBHOOK_URL)" ] ||
+  [ -z "$saved_hooks" ] || [ -n "$saved_listener" ] ||
     fail "Cannot set APP_WEBHOOK_URL: raft-sidecar@$name has APP_URL, and a listener's node keeps no state of an application. To give up that state, first run \`raft-sidecar-install $name APP_URL=none\` on every machine, and then \`raft-sidecar snapshot --instance $name\`"
   [ "${hooks:-none}" = none ] ||
     fail "Cannot set both APP_URL and APP_WEBHOOK_URL. Give one of them, and remove the other with an empty value, as in APP_WEBHOOK_URL="
@@ -292,9 +298,8 @@ check_application_urls() { # [SETTING=VALUE ...]
 # Changes one line of the settings in `env`, and removes the line that contradicts it.
 set_setting() { # NAME VALUE
   check_value "$1" "$2"
-  case $1 in MEMBERS) opposite=JOIN ;; JOIN) opposite=MEMBERS ;; *) opposite=$1 ;; esac
-  grep -Fqx "$1=$2" "$env" || put "$env" 644 "$(grep -Ev "^($1|$opposite)=" "$env")
-$1=$2"
+  case $1=$2 in MEMBERS=?*) opposite=JOIN ;; JOIN=?*) opposite=MEMBERS ;; *) opposite=$1 ;; esac
+  agent --set "$env" "$1=$2" "$opposite"
 }
 
 credentials='PEER_SECRET API_TOKEN APP_SECRET APP_HEADERS TLS_CERT TLS_KEY TLS_CA'
@@ -332,7 +337,7 @@ keep_credential() { # SETTING PATH
     fail "Cannot use $2 for $1: the file does not hold such a value. Nothing was replaced. See $package/.env.example"
   put "$(credential "$1")" 600 "$content"
   # A line in the settings would win over the credential.
-  ! grep -Eq "^$1(_FILE)?=" "$env" || put "$env" 644 "$(grep -Ev "^$1(_FILE)?=" "$env")"
+  remove_secret "$1"
 }
 
 # Lets the node trust the authorities of its application. systemd passes the setting on before Node.js starts.
@@ -392,11 +397,11 @@ provide_application_token() {
 # of a unit, so it must not hold a name that users set, such as RAFT_SIDECAR_URL or PORT.
 provide_application_urls() { # [SETTING=VALUE ...]
   api=$(saved_value API_LISTEN)
-  hooks=$(sed -n 's/^APP_URL=/RAFT_APP_URL=/p' "$env")
+  hooks=$(saved_value APP_URL)
   for setting; do
-    case $setting in API_LISTEN=*) api=${setting#*=} ;; APP_URL=*) hooks=RAFT_$setting ;; esac
+    case $setting in API_LISTEN=*) api=${setting#*=} ;; APP_URL=*) hooks=${setting#*=} ;; esac
   done
-  [ "$hooks" != RAFT_APP_URL=none ] || hooks=
+  [ "$hooks" != none ] || hooks=
   case $api in
     unix:*) ;;
     # A node that listens at [::] also accepts IPv4.
@@ -404,7 +409,7 @@ provide_application_urls() { # [SETTING=VALUE ...]
     *) api=http://${api:-127.0.0.1:4001} ;;
   esac
   put "$settings/$name.application-variables" 644 "RAFT_DEFAULT_URL=$api${hooks:+
-$hooks}"
+RAFT_APP_URL=$hooks}"
 }
 
 # An application that was given API_TOKEN, or no token, gets the new one.
@@ -502,7 +507,7 @@ $(single_token)"
   install -d -m 700 "$settings/private"
   install -d -m 755 "$settings/private/$name"
   put "$(tokens_file)" 644 "$(cat "$1")"
-  ! grep -q '^API_TOKENS_FILE=' "$env" || put "$env" 644 "$(grep -v '^API_TOKENS_FILE=' "$env")"
+  remove_secret API_TOKENS
   added=$(first_missing "$new" "$old")
   removed=$(first_missing "$old" "$accepted")
   [ -z "$is_following" ] || [ -z "$added$removed" ] || wait_for_tokens "$added" "$removed"
@@ -542,11 +547,6 @@ LoadCredential='
     [ ! -e "$(credential "$setting")" ] || lines="$lines
 LoadCredential=$setting:$(credential "$setting")"
   done
-  # Release 0.6 needs these lines, if you go back to it. systemd knows the shorter %d only since 251.
-  for setting in $certificates; do
-    lines="$lines
-Environment=$setting=%t/credentials/%n/$setting"
-  done
   [ -n "$opens" ] || [ ! -e "$(tokens_file)" ] || lines="$lines
 BindReadOnlyPaths=$settings/private/$name:/run/raft-sidecar-tokens
 Environment=API_TOKENS_FILE=/run/raft-sidecar-tokens/tokens"
@@ -563,7 +563,7 @@ check_data_directory() { # PATH
 }
 
 data_directory() {
-  directory=$(saved_value DATA_DIR)
+  directory=$(saved_value DATA_DIR) || exit
   case $directory in /*) echo "$directory" ;; *) echo "$data/$name/$directory" ;; esac
 }
 
@@ -607,7 +607,8 @@ $lines"
 }
 
 record_disks() {
-  tie_to_disks raft-sidecar "$data/$name" "$(data_directory)"
+  directory=$(data_directory)
+  tie_to_disks raft-sidecar "$data/$name" "$directory"
   tie_to_disks raft-sidecar-backup "$backups/$name"
   # The copy also names a disk that is missing now.
   install -d -m 755 "$units/raft-sidecar-backup-log@$name.service.d"
@@ -688,9 +689,12 @@ agent() { # COMMAND [ARGUMENT ...]
 }
 
 check_settings() { # [SETTING=VALUE ...]
-  check_systemd
-  find_node
   agent --check "$@" || fail 'Cannot use these settings. Nothing was changed'
+}
+
+# Refuses while the node, or a member that it reaches, is too old for a rolling upgrade. A stopped node passes.
+check_release() {
+  ! systemctl is-active --quiet "raft-sidecar@$name" || agent --check-release || fail 'Nothing was changed'
 }
 
 is_held() {
@@ -700,6 +704,8 @@ is_held() {
 install_instance() { # NAME [SETTING=VALUE ...]
   use_name "$1"
   shift
+  check_systemd
+  find_node
   check_application_urls "$@"
   log=
   restarts=yes
@@ -719,6 +725,7 @@ install_instance() { # NAME [SETTING=VALUE ...]
   esac
   check_settings "$@"
   ! is_held || restarts=
+  [ -z "$restarts" ] || check_release
   [ -n "$restarts" ] || case " $* " in
     *' API_TOKENS_FILE= '*) fail 'Removing the tokens needs a restart. Repeat this command without --no-restart or a hold' ;;
   esac
@@ -781,7 +788,8 @@ install_instance() { # NAME [SETTING=VALUE ...]
   fi
   # Until the restart, the installer itself needed a token.
   [ -z "$opens" ] || rm -rf "${settings:?}/private/$name"
-  [ -e "$(tokens_file)" ] || [ -n "$(single_token)" ] || grep -Eq '^API_TOKENS?(_FILE)?=.' "$env" ||
+  [ -e "$(tokens_file)" ] || [ -n "$(single_token)" ] ||
+    [ -n "$(saved_value API_TOKEN)$(saved_value API_TOKEN_FILE)$(saved_value API_TOKENS_FILE)" ] ||
     echo "raft-sidecar@$name has no tokens, so every user of this machine may do everything. See $package/docs/operate/security.md" >&2
   check_applications
   [ ! -e "$settings/$name.managed" ] || echo "Put changed settings into cluster.yaml too, or its next apply reverts them." >&2
@@ -936,8 +944,8 @@ replace_data() { # NAME FORM [ARGUMENT ...]
   case " $* " in *' --help '* | *' -h '*) usage && exit ;; esac
   [ -e "$env" ] || fail "This machine has no service raft-sidecar@$name"
   check_disks raft-sidecar
-  record_disks
   find_node
+  record_disks
   case $form in
     --restore) restore "$@" ;;
     --recover) while_stopped recover "$(data_directory)" --replace "$@" ;;
@@ -956,12 +964,18 @@ instances() {
 }
 
 upgrade() {
+  check_systemd
+  find_node
+  # All services share the units, so after a crash each would start with the new program.
+  for name in $(instances); do check_release; done
   install_units
   refused=
   for name in $(instances); do
     # systemd also knows a service that an application only wants. That application must not start before its token exists.
     env=$settings/$name.env
     if [ -e "$env" ]; then
+      # Settings that cannot be read do not hold back the other services.
+      agent --get "$env" NODE_ID >/dev/null || { refused="$refused raft-sidecar@$name" && continue; }
       provide_application_urls
       provide_application_token
       record_disks
@@ -1015,7 +1029,10 @@ case ${1:-} in
     case $#${3:-} in 2 | 3--node-only) ;; *) fail 'Give the name of the service' ;; esac
     use_name "$2"
     ! is_held || fail "raft-sidecar@$name is held. To start it: raft-sidecar-install $name --release"
+    check_systemd
+    find_node
     check_settings
+    check_release
     restart "$2" "${3:-}"
     ;;
   --look-for-backups)

@@ -196,7 +196,6 @@ groups:
         annotations:
           summary: 'The queue {{ $labels.queue }} is at its limit, and refuses new jobs. Run `raft-sidecar why`.'
           runbook: 'docs/reference/problems.md#queue-full'
-      # A node of release 0.8 lacks the second metric, so a subtraction would never alert for it.
       - alert: RaftSidecarJobsFailed
         expr: max by (job, cluster, queue) (raft_sidecar_queue_jobs{state="failed"}) > 0 unless max by (job, cluster, queue) (raft_sidecar_queue_jobs{state="failed"}) <= max by (job, cluster, queue) (raft_sidecar_queue_ignored_failed_jobs)
         for: 5m

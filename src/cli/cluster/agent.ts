@@ -1,5 +1,5 @@
 // `raft-sidecar --agent NAME …` runs as root on a machine, for one report or step. The operator's command starts it
-// over SSH, and the installer starts it for --report, --hold, --release and its check of the settings.
+// over SSH, and the installer starts it for all that needs the node's own code, such as reading the settings.
 
 import { existsSync } from 'node:fs'
 import { hostname } from 'node:os'
@@ -9,11 +9,13 @@ import { messageOf } from '../../server/base/errors.ts'
 import { resembledSetting } from '../../server/config/misspelled.ts'
 import { knownNames } from '../../server/config/settings.ts'
 import { joinOnlyName } from '../../server/storage/small-files/newcomer-file.ts'
+import { changeSettings } from './change-settings.ts'
 import { checkServiceSettings } from './check-settings.ts'
 import { isSettingOfFile } from './file.ts'
+import { whyNoRollingUpgrade } from './floor.ts'
 import { withKeptSecrets } from './kept-secrets.ts'
 import { inspectMachine, inspectSecrets, type ReportOptions } from './observe/inspect.ts'
-import { withOwnNode } from './observe/node.ts'
+import { knowsLeader, releasesIn, withOwnNode } from './observe/node.ts'
 import { reportVersion } from './observe/report.ts'
 import type { MachineAction, SourceTrial } from './plan/plan.ts'
 import {
@@ -105,7 +107,11 @@ async function serveInstaller(
   verb: string | undefined,
   given: readonly string[],
 ): Promise<void> {
-  if (verb === '--check') await checkArguments(service, given)
+  const [env = '', ...settings] = given
+  if (verb === '--get') console.log(savedSettings({ ...service, env })[String(settings[0])] ?? '')
+  else if (verb === '--set') changeSettings(env, settings)
+  else if (verb === '--check') await checkArguments(service, given)
+  else if (verb === '--check-release') await checkRunningRelease(service)
   else if (verb === '--hold')
     await holdNode(service, { kind: 'installer', command: `raft-sidecar-install ${service.name} --hold` })
   else if (verb === '--release') await answer(service, { type: 'release' }, '')
@@ -118,6 +124,17 @@ async function serveInstaller(
     const { secrets: _, handedToken: _token, applications: _applications, afterBackup: _script, ...open } = report
     console.log(JSON.stringify(open))
   }
+}
+
+/** A node that does not answer passes, because the installer then refuses to restart it for that reason. */
+async function checkRunningRelease(service: ServiceLayout): Promise<void> {
+  const status = await withOwnNode(service, async (_, status) => status).catch(() => null)
+  if (status === null) return
+  // A store that has not caught up may still be at an earlier version.
+  const clusterVersion = knowsLeader(status) && status.storeLagMs !== null ? status.clusterVersion : null
+  const lastStep = `install the package on each machine, and run \`raft-sidecar-install ${service.name}\` there`
+  const refusal = whyNoRollingUpgrade({ releases: releasesIn(status), clusterVersion }, service.name, lastStep)
+  if (refusal !== null) throw new Error(refusal)
 }
 
 /** Checks the settings that the service would have with these arguments of the installer. */

@@ -11,14 +11,13 @@ import { readGivenDirectory } from '../../server/recovery/backups/directory.ts'
 import { BeyondFiles } from '../../server/recovery/refusals.ts'
 import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
 import { failureReportOf, nowhere, usageError } from '../failure.ts'
-import { describeSummary, summarizePlan } from '../offline/plan-text.ts'
+import { summarizePlan } from '../offline/plan-text.ts'
 import { lackOfState } from '../offline/restore.ts'
 import { readPlan } from '../offline/until.ts'
-import type { SettingValues } from './file.ts'
-import { hasHooks } from './file.ts'
+import { hasHooks, type SettingValues } from './file.ts'
 import type { RestoreSource, TrialOutcome } from './plan/plan.ts'
 
-/** Finds out what `--backup` is, and digests its content as 0.10 does, so that both recognise each other's restores. */
+/** Finds out what `--backup` is, and digests its content. Machines keep that digest, so its rule must not change. */
 export async function readBackup(path: string): Promise<{ readonly isFile: boolean; readonly digest: string }> {
   try {
     const isFile = !(await stat(path)).isDirectory()
@@ -53,7 +52,6 @@ export async function tryRestore(
     return {
       last: { index: last.index, term: last.term },
       timestamp: new Date(last.timestampMs).toISOString(),
-      text: describeSummary(summary, false),
       summary,
       begins: history?.[0]?.from ?? lastIncluded.index,
       ...(directory === null && { known, files }),
@@ -66,7 +64,7 @@ export async function tryRestore(
   }
 }
 
-/** The name under which a file of a directory is sent. An agent of 0.10 knows a log file only by its plain name. */
+/** The name under which a file of a directory is sent. It leaves out what a download or a copy has added. */
 export function nameOnMachine(path: string): string {
   const name = basename(path)
   return name.endsWith('.snapshot')

@@ -9,10 +9,8 @@ export interface DebFacts {
   readonly architecture: string
   /** A digest of all files. Two builds of one release differ in it, for example after a patch of Node.js. */
   readonly build: string
-  /** The newest cluster version that it supports. */
+  /** The newest cluster version that it supports, or 0 if it does not say. */
   readonly clusterVersion: number
-  /** Whether it can report and carry out steps, as every release from 0.10 on does. */
-  readonly hasAgent: boolean
 }
 
 export interface Deb extends DebFacts {
@@ -22,14 +20,11 @@ export interface Deb extends DebFacts {
 /** `control` and `checksums` are the deb's files `control` and `md5sums`. */
 export function debFacts(control: string, checksums: string): DebFacts {
   const field = (name: string) => new RegExp(`^${name}: (.*)$`, 'm').exec(control)?.[1] ?? ''
-  const release = field('Version')
   return {
-    release,
+    release: field('Version'),
     architecture: field('Architecture'),
     build: createHash('sha256').update(checksums.trim()).digest('hex'),
-    // The releases 0.6 to 0.9 lack the field, and have the cluster versions 10 to 13.
-    clusterVersion: Number(field('Cluster-Version')) || Number(release.split('.')[1]) + 4,
-    hasAgent: field('Cluster-Version') !== '',
+    clusterVersion: Number(field('Cluster-Version')),
   }
 }
 

@@ -1,5 +1,6 @@
 // What cluster.yaml says, once read-file.ts has checked it.
 
+import { parseMembers } from '../../server/config/members.ts'
 import type { TokenRole } from '../../server/config/roles.ts'
 import { knownNames } from '../../server/config/settings.ts'
 import type { Deb } from './deb.ts'
@@ -43,6 +44,12 @@ export const applicationUrls: readonly string[] = ['APP_URL', 'APP_WEBHOOK_URL']
 /** Whether a node with these settings calls hooks. `none` only gives up the state of earlier ones. */
 export function hasHooks({ APP_URL }: SettingValues): boolean {
   return Boolean(APP_URL) && APP_URL !== 'none'
+}
+
+/** The members that MEMBERS names. Empty if a node would refuse that setting. */
+export function foundersIn({ MEMBERS = '', NODE_ID = '' }: SettingValues) {
+  const parsed = parseMembers(MEMBERS, NODE_ID)
+  return 'members' in parsed ? parsed.members : []
 }
 
 /** The list of machines decides these settings. */

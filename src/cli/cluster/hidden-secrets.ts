@@ -17,7 +17,7 @@ export const publicFiles: readonly string[] = ['TLS_CERT', 'TLS_CA', 'NODE_EXTRA
 const privateKeys = /-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*-----|$)/gs
 const placeholders = /<hidden:([0-9a-f]{64})>/g
 
-/** Runs on the machine, also behind the agent of 0.10. Its input is a line of options, and the agent's output. */
+/** Runs on the machine. Its input is a line of options, and the agent's output. */
 export const reportFilter = `try {
   const { createHmac, publicEncrypt } = require('node:crypto')
   const lines = require('node:fs').readFileSync(0, 'utf8').trim().split('\\n')

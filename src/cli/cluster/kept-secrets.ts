@@ -11,9 +11,8 @@ import type { MachineAction } from './plan/plan.ts'
 
 const keepWord = /^<keep:(.+)>$/
 
-/** Only the agent that has written the report counts. It also carries out the steps, whichever release is installed. */
 export function withKeepWords(action: MachineAction, sighting: Sighting | undefined): MachineAction {
-  if (!sighting || !('report' in sighting) || !sighting.report.canKeepSecrets) return action
+  if (!sighting || !('report' in sighting)) return action
   const places = placesOf(sighting.report)
   return mapSecrets(action, (secret) => {
     const [place] = places.find(([, held]) => held === secret) ?? []

@@ -11,7 +11,7 @@ import { roles, type TokenRole } from '../../server/config/roles.ts'
 import { knownNames } from '../../server/config/settings.ts'
 import { decodeText } from '../../server/config/text.ts'
 import { whyNoName } from '../../server/config/tokens.ts'
-import { hasUnexpandedVariable } from '../../server/config/written-forms.ts'
+import { hasUnexpandedVariable, plainForm } from '../../server/config/written-forms.ts'
 import { checkServiceSettings } from './check-settings.ts'
 import { type Deb, readDeb } from './deb.ts'
 import {
@@ -25,6 +25,7 @@ import {
   isSettingOfFile,
   type ListedMachine,
 } from './file.ts'
+import { floorRelease, isTooOld } from './floor.ts'
 
 type Mapping = Readonly<Record<string, unknown>>
 
@@ -75,7 +76,7 @@ export function readOutline(path: string): Promise<ClusterOutline> {
     if (machines.every(({ isRemoved }) => isRemoved)) wrong('`machines` must list at least one machine')
     const beside = (file: string) => resolve(dirname(path), file.replace(/^~(?=\/)/, homedir()))
     let deb: Promise<Deb> | undefined
-    const readPackage = () => (deb ??= readMainPackage(beside(text(top.package, 'package'))))
+    const readPackage = () => (deb ??= readPackageAt(beside(text(top.package, 'package'))))
     return {
       name,
       machines,
@@ -121,7 +122,8 @@ async function readRest({ top, name, machines: all, deb, beside }: Outlined): Pr
       // A template with an unset variable leaves a blank, so only "" takes an application away.
       if (value === '' && each !== '' && applicationUrls.includes(setting)) continue
       const isOnMachine = setting === 'NODE_EXTRA_CA_CERTS' && value.startsWith('/')
-      if (!fileSettings.some((one) => one === setting) || isOnMachine) settings[settingName(setting)] = value
+      if (!fileSettings.some((one) => one === setting) || isOnMachine)
+        settings[settingName(setting)] = knownNames.includes(setting) ? plainForm(setting, value, '/') : value
       else if (value !== '') files[setting] = { path: beside(value), content: await readPlainText(beside(value)) }
     }
     const paths = Object.fromEntries(certificateSettings.map((each) => [each, files[each]?.path ?? '']))
@@ -164,16 +166,12 @@ function tokenRoles(given: Mapping): Record<string, TokenRole> {
   return Object.fromEntries(entries)
 }
 
-function readPackageAt(path: string): Promise<Deb> {
-  return readDeb(path).catch((error: unknown) =>
+async function readPackageAt(path: string): Promise<Deb> {
+  const deb = await readDeb(path).catch((error: unknown) =>
     wrong(`cannot read the package ${path}: ${hasCode(error, 'ENOENT') ? 'it does not exist' : messageOf(error)}`),
   )
-}
-
-async function readMainPackage(path: string): Promise<Deb> {
-  const deb = await readPackageAt(path)
-  if (deb.hasAgent) return deb
-  return wrong('`package` must be release 0.10 or later. To keep an earlier one, give each machine its own `package`')
+  if (isTooOld(deb.release)) wrong(`${path} is release ${deb.release}. Name a \`package\` of ${floorRelease} or later`)
+  return deb
 }
 
 async function readScript(path: string): Promise<string> {

@@ -8,6 +8,7 @@ import { nameOnMachine, tryRestore } from './backup.ts'
 import type { MachineAccess } from './converge.ts'
 import { type Deb, debFacts } from './deb.ts'
 import type { SettingValues } from './file.ts'
+import { isTooOld } from './floor.ts'
 import { type FilteredReport, HiddenSecrets, reportFilter } from './hidden-secrets.ts'
 import type { ReportOptions } from './observe/inspect.ts'
 import { reportVersion, type ServiceReport, type Sighting, type Sightings } from './observe/report.ts'
@@ -20,7 +21,7 @@ import { sudoQuestion, sudoWarning } from './sudo-log.ts'
 
 export interface RemoteOptions {
   readonly outline: ClusterOutline
-  /** The machines' own packages. Null for a command that only reads, and can use any installed agent. */
+  /** The machines' own packages. Null for a command that only reads, and uses the installed agent if it can. */
   readonly packages: ReadonlyMap<string, Deb> | null
   readonly inspection: ReportOptions
   /** The operator's own files. The secrets in them need not be fetched. */
@@ -197,7 +198,7 @@ export class RemoteMachines implements MachineAccess {
   /** Every request leaves through this method, so no placeholder reaches a machine, and no report is unfiltered. */
   async #ask<Answer>(id: string, request: AgentRequest, wanted: readonly string[] = []): Promise<Answer> {
     const link = this.#link(id)
-    const text = JSON.stringify(this.#secrets.reveal(request))
+    const text = JSON.stringify(this.#secrets.reveal(forPreviousAgent(request)))
     link.home ??= await this.#findAgent(id)
     const heap = request.type === 'trial' || request.type === 'begin' ? link.heap : ''
     const agent = `${link.home}/bin/raft-sidecar --agent ${shellWord(this.#options.outline.name)} request ${reportVersion} "$uploads"`
@@ -223,17 +224,22 @@ printf '%s\\n' ${shellWord(this.#secrets.filterOptions(wanted))} "$report" | ${l
     const installed = debFacts(control, checksums)
     link.installedBuild = installed.build
     const own = packages?.get(id)
-    if (installed.hasAgent && (own ?? installed).build === installed.build) return debHome
-    const deb = own?.hasAgent ? own : await outline.readPackage()
-    const unfit = [own ?? deb, deb].find((each) => each.architecture !== architecture)
-    if (unfit)
+    if (own ? own.build === installed.build : !isTooOld(installed.release)) return debHome
+    const deb = own ?? (await outline.readPackage())
+    if (deb.architecture !== architecture)
       throw new Error(
-        `Its processor is ${architecture}, but ${basename(unfit.path)} is for ${unfit.architecture}. Name a \`package\` for ${architecture}.`,
+        `Its processor is ${architecture}, but ${basename(deb.path)} is for ${deb.architecture}. Name a \`package\` for ${architecture}.`,
       )
     await this.#upload(id, deb.path, deb.build)
     await link.session.run(`dpkg-deb --extract "$uploads/${deb.build}" "$uploads/root"`)
     return `"$uploads/root${debHome}"`
   }
+}
+
+/** Without this field, the previous release's agent would stop the node at once, and let the installer start it. */
+function forPreviousAgent(request: AgentRequest): unknown {
+  if (request.type !== 'set-up') return request
+  return { ...request, setup: { ...request.setup, package: { ...request.setup.package, hasAgent: true } } }
 }
 
 function heapVariables({ MAX_STORE_BYTES: limit = '', NODE_OPTIONS: options = '' }: SettingValues): string {

@@ -4,7 +4,9 @@ import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { instanceDirectory } from '../../server/config/client-config.ts'
+import { knownNames } from '../../server/config/settings.ts'
 import { readSettingsFile } from '../../server/config/settings-file.ts'
+import { plainForm } from '../../server/config/written-forms.ts'
 import type { FileSetting, SettingValues } from './file.ts'
 
 export const debHome = '/usr/lib/raft-sidecar'
@@ -51,10 +53,14 @@ export function layoutOf(name: string) {
   }
 }
 
-/** The settings that have a value. */
-export function savedSettings({ env }: ServiceLayout): SettingValues {
+/** The settings that have a value, in the form in which the node uses them. */
+export function savedSettings({ env, state }: ServiceLayout): SettingValues {
   const variables = existsSync(env) ? readSettingsFile(env, 'systemd').variables : {}
-  return Object.fromEntries(Object.entries(variables).filter(([, value]) => value !== ''))
+  const plain = Object.entries(variables).map(([name, written]) => [
+    name,
+    knownNames.includes(name) ? plainForm(name, written, state) : written,
+  ])
+  return Object.fromEntries(plain.filter(([, value]) => value !== ''))
 }
 
 export function dataDirectoryOf(service: ServiceLayout, settings = savedSettings(service)): string {

@@ -115,7 +115,7 @@ export function diagnoses({ name, machines }: ClusterOutline, seen: Sightings): 
 }
 
 /** Returns what this machine says about the listener of another one, if that machine reports the problem itself. */
-function repeatsIn({ problems = [] }: ServiceReport, seen: Sightings): readonly string[] {
+function repeatsIn({ problems }: ServiceReport, seen: Sightings): readonly string[] {
   return problems.flatMap(({ name, member, text }) => {
     const other = member === undefined ? undefined : seen.get(member)
     const own = other && 'report' in other ? other.report.problems : undefined
@@ -125,7 +125,7 @@ function repeatsIn({ problems = [] }: ServiceReport, seen: Sightings): readonly 
 }
 
 function findingsOf(name: string, report: ServiceReport): readonly string[] {
-  const { missingDisk, hold, diagnosis, problems = [], needsRestart, backups, node } = report
+  const { missingDisk, hold, diagnosis, problems, needsRestart, backups, node } = report
   const stops = [
     missingDisk !== null && `No disk is mounted at ${missingDisk}.`,
     hold !== null && `Held by \`${hold}\`, which has not finished.`,
@@ -136,7 +136,7 @@ function findingsOf(name: string, report: ServiceReport): readonly string[] {
     needsRestart && 'A change waits for a restart: run `raft-sidecar cluster apply`.',
     // A node with a leader lists such a failure among its problems, until a later copy has succeeded.
     backups === 'failed' &&
-      !(report.problems && node?.hasLeader) &&
+      !node?.hasLeader &&
       `The last hourly backup or its copy has failed. To see why, run there: journalctl --unit raft-sidecar-backup@${name}`,
     backups === 'unknown' && 'The backups cannot be read. Check their disk.',
   ].filter((text) => text !== false)

@@ -102,7 +102,7 @@ function readDotenv(path: string): SettingsFile {
   try {
     return readSettingsFile(path, 'dotenv')
   } catch (error) {
-    if (hasCode(error, 'ENOENT')) return { path, variables: {}, lines: new Map(), ignoredLines: [] }
+    if (hasCode(error, 'ENOENT')) return { path, variables: {}, lines: new Map(), assignments: [], ignoredLines: [] }
     if (error instanceof FatalError) throw error
     const reason = messageOf(error)
     throw new FatalError(

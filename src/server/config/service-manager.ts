@@ -44,10 +44,7 @@ export function goesToJournal(descriptor: number, { JOURNAL_STREAM: stream }: En
   return stream === `${dev}:${ino}`
 }
 
-/**
- * Returns the paths of the certificate files from systemd's LoadCredential=, by setting name. They are looked up here
- * because the unit drop-in of release 0.6 sets them with %d, which systemd before 251 ignores.
- */
+/** Returns the paths of the certificate files from systemd's LoadCredential=, by setting name. */
 export function loadedCertificates({ CREDENTIALS_DIRECTORY: directory }: Environment): Record<string, string> {
   if (!directory) return {}
   const paths = ['TLS_CERT', 'TLS_KEY', 'TLS_CA'].map((name) => [name, join(directory, name)] as const)

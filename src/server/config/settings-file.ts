@@ -30,6 +30,8 @@ export interface SettingsFile {
   readonly variables: Readonly<Record<string, string>>
   /** Where each variable is set. */
   readonly lines: ReadonlyMap<string, number>
+  /** Every assignment with the numbers of its first and last line, also those that a later one overrides. */
+  readonly assignments: readonly { readonly name: string; readonly first: number; readonly last: number }[]
   /** Numbers of the lines that set nothing, such as headings. */
   readonly ignoredLines: readonly number[]
 }
@@ -48,6 +50,7 @@ export function readSettingsFile(path: string, kind: keyof typeof dialects): Set
   const text = decodeText(readFileSync(path), path, comment)
   const variables: Record<string, string> = {}
   const lines = new Map<string, number>()
+  const assignments: SettingsFile['assignments'][number][] = []
   const ignoredLines: number[] = []
   const contents = text.split(/\r\n?|\n/)
   for (let line = 1; line <= contents.length; line++) {
@@ -69,6 +72,7 @@ export function readSettingsFile(path: string, kind: keyof typeof dialects): Set
         refuse('begins a value that includes the next setting: correct the quotes, or the backslash at the end')
       variables[name] = value
       lines.set(name, line)
+      assignments.push({ name, first: line, last: line + more })
       line += more
     } else {
       const meant = knownNames.find((known) => new RegExp(`\\b${known}\\b`).test(content))
@@ -76,7 +80,7 @@ export function readSettingsFile(path: string, kind: keyof typeof dialects): Set
       ignoredLines.push(line)
     }
   }
-  return { path, variables, lines, ignoredLines }
+  return { path, variables, lines, assignments, ignoredLines }
 }
 
 interface Value {

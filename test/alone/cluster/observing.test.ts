@@ -63,8 +63,11 @@ test('`cluster status` shows every problem of every machine that answers, and ea
     'n3: No route to host.',
   ])
   assert.equal(shownFor({}, { problems: [lost], backups: 'failed' }).length, 2)
-  // The agent of release 0.10 reports only the node's worst problem.
-  assert.match(String(shownFor({}, { backups: 'failed' })[1]), /^n2: The last hourly backup or its copy has failed/)
+  // A stopped node lists no problems.
+  assert.match(
+    String(shownFor({}, { backups: 'failed', node: null })[1]),
+    /^n2: The last hourly backup or its copy has failed/,
+  )
 })
 
 test('the equal problem of several listeners appears once, unless a machine cannot report its own', async () => {

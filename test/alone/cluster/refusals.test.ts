@@ -14,7 +14,7 @@ test('neither a silent machine nor a missing disk counts as empty, and a machine
   await refuses(site, /Mount the disk/)
 })
 
-test('the kind of a hold decides whether apply ends it, and its command only for a hold of release 0.10', async () => {
+test('the kind of a hold decides whether apply ends it, and one without a kind stays', async () => {
   const site = await founded()
   const n2 = site.machine('n2')
   function hold(command: string, kind?: typeof n2.holdKind): void {
@@ -29,8 +29,6 @@ test('the kind of a hold decides whether apply ends it, and its command only for
   assert.match((await succeeds(site)).changes, /^n2 release/)
   hold('raft-sidecar cluster restore')
   await refuses(site, /n2 is held by .* Repeat that command/)
-  hold('raft-sidecar cluster apply')
-  assert.match((await succeeds(site)).changes, /^n2 release/)
 })
 
 test('an empty cluster needs --new, and beside backups also --begin-empty', async () => {
@@ -88,6 +86,29 @@ test('a file with which a node would lose its data or its application is refused
   await succeeds(site)
   site.draft.release--
   await refuses(site, /already uses later formats/)
+})
+
+test('a limit below the size of the store is refused in every spelling, in the file and on the machines', async () => {
+  const site = await founded()
+  const { settings } = site.draft
+  for (const MAX_STORE_BYTES of ['1MiB', '1Mi', '1mib', '1 MiB', '1024ki', '1048576B']) {
+    site.draft.settings = { ...settings, MAX_STORE_BYTES }
+    await refuses(site, /Cannot lower MAX_STORE_BYTES of n1 to 1MiB/)
+  }
+  // The store has outgrown this limit, which may still rise.
+  for (const machine of site.world.machines) machine.settings = { ...machine.settings, MAX_STORE_BYTES: '1 mi' }
+  site.draft.settings = { ...settings, MAX_STORE_BYTES: '2MiB' }
+  await succeeds(site)
+})
+
+test('MEMBERS with spaces names the same members', async () => {
+  const site = await founded()
+  for (const machine of site.world.machines) {
+    machine.settings = { ...machine.settings, MEMBERS: 'n3=host3:4000, n2=host2:4000, n1=host1:4000' }
+    machine.stop()
+  }
+  site.draft.machines.splice(1, 1)
+  await refuses(site, /The cluster has n2, but the file does not/)
 })
 
 test('a restore onto new machines is refused while removed machines still run the cluster', async () => {

@@ -122,7 +122,7 @@ test('a repeat is refused once the machine with the record is lost, until --agai
   }
 })
 
-test('a restore of release 0.10 is recognised by its digest, and its repeat with other files is refused', async () => {
+test('a record of release 0.10 is recognised by its digest, and its repeat with other files is refused', async () => {
   const site = await founded()
   await succeeds(site, fromCopies)
   site.world.copies.length = 3

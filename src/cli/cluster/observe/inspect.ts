@@ -1,4 +1,4 @@
-// Builds the report of a service, on its machine. It changes nothing, and also understands earlier releases.
+// Builds the report of a service, on its machine. It changes nothing, and reads what any release has left there.
 
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { getHeapStatistics } from 'node:v8'
@@ -27,7 +27,7 @@ import {
   unitProperties,
 } from '../service.ts'
 import { inspectFiles, inspectOld } from './data.ts'
-import { describeNode, withOwnNode } from './node.ts'
+import { describeNode, releasesIn, withOwnNode } from './node.ts'
 import { type HeldSecrets, type MachineSecrets, type NodeData, reportVersion, type ServiceReport } from './report.ts'
 
 export interface ReportOptions {
@@ -43,11 +43,13 @@ export async function inspectMachine(
   service: ServiceLayout,
   { readsOld, knownOld, dials }: ReportOptions,
 ): Promise<ServiceReport> {
-  const [unit, timer, installed, applications, asked] = await Promise.all([
+  const [unit, timer, installed, applications, releases, asked] = await Promise.all([
     unitProperties(service.unit),
     unitProperties(service.timer),
     installedDeb(),
     applicationsOf(service),
+    // This is a question of its own, because `describeNode` may fail with the status of a node that is too old.
+    withOwnNode(service, async (_, status) => releasesIn(status)).catch(() => ({})),
     withOwnNode(service, async (client, status) => ({ status, node: await describeNode(client, status) })).catch(
       messageOf,
     ),
@@ -62,8 +64,8 @@ export async function inspectMachine(
   const hasLog = (name: string) => existsSync(`${unitDirectory}/${name}.d/raft-sidecar-log.conf`)
   return {
     version: reportVersion,
-    canKeepSecrets: true,
     installed,
+    releases,
     setUp: !existsSync(service.env)
       ? 'none'
       : managed === null

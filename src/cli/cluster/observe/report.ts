@@ -10,10 +10,10 @@ export const reportVersion = 1
 
 export interface ServiceReport {
   readonly version: number
-  /** Whether the agent understands the words of kept-secrets.ts. Absent up to release 0.11. */
-  readonly canKeepSecrets?: boolean
   /** Null without the deb. */
   readonly installed: DebFacts | null
+  /** The release of the running node, and of each member that it reaches. The previous release's agent leaves it out. */
+  readonly releases?: Readonly<Record<string, string>>
   /** `by-hand`: the command has never managed this service. `unfinished`: its last set-up was interrupted. */
   readonly setUp: 'none' | 'by-hand' | 'unfinished' | 'done'
   readonly settings: SettingValues
@@ -39,7 +39,6 @@ export interface ServiceReport {
   readonly isRestarted: boolean
   /** The command that keeps the node stopped. */
   readonly hold: string | null
-  /** Read this with `holdOf`, because release 0.10 lacks it. */
   readonly holdKind?: NodeHold['kind'] | undefined
   /** Where the log ended when an unfinished restore or recovery first stopped this node. */
   readonly firstTry: Pick<NodeData, 'cluster' | 'last'> | null
@@ -51,17 +50,14 @@ export interface ServiceReport {
   readonly old: readonly (NodeData & { readonly name: string })[]
   /** `earlier`: the newest backup is not from the present cluster. `unknown`: their disk is missing or fails. */
   readonly backups: 'none' | 'earlier' | 'current' | 'failed' | 'unknown'
-  /** The newest backup on this machine. Absent without one, and in release 0.10. */
+  /** The newest backup on this machine. Absent without one. */
   readonly lastBackup?: { readonly time: string; readonly index: number }
   /** Null unless the node answers as a member. */
   readonly node: RunningNode | null
   /** The node's worst problem, or why it does not answer or its files cannot be read. */
   readonly diagnosis: string
-  /**
-   * All problems of the running node, the worst first. Absent in release 0.10. `member` is set from release 0.12 on, if
-   * the problem is only about that other member.
-   */
-  readonly problems?: readonly { readonly name: string; readonly text: string; readonly member?: string }[]
+  /** All problems of the running node, the worst first. `member` is set if a problem is only about that other member. */
+  readonly problems: readonly { readonly name: string; readonly text: string; readonly member?: string }[]
   /** The members whose port for peers accepts a connection from this machine. Empty unless the command asks. */
   readonly listening: readonly string[]
 }
@@ -72,14 +68,6 @@ export interface NodeHold {
   /** `step`: one step of `apply` exchanges the node's files. The other kinds last for a whole restore or recovery. */
   readonly kind: 'step' | 'going-back' | 'installer'
   readonly command: string
-}
-
-export const holdOfStep: NodeHold = { kind: 'step', command: 'raft-sidecar cluster apply' }
-
-export function holdOf({ hold: command, holdKind }: ServiceReport): NodeHold | null {
-  // Release 0.10 has stored only the command.
-  const kind = holdKind ?? (command === holdOfStep.command ? 'step' : 'going-back')
-  return command === null ? null : { kind, command }
 }
 
 /** Each list has its newest secret last. */
@@ -103,8 +91,8 @@ export interface NodeData {
   /** The time of the last entry. Null while the node has a leader. */
   readonly timestamp: string | null
   readonly members: readonly { readonly id: string; readonly peerAddress: string; readonly isVoter: boolean }[]
-  /** False for a founder. Release 0.10 does not report it. */
-  readonly hasJoined?: boolean
+  /** False for a founder. */
+  readonly hasJoined: boolean
   /** Set only on the machine on which this command began the cluster. */
   readonly origin: ClusterOrigin | null
 }

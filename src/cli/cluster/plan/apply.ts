@@ -1,8 +1,10 @@
 // Plans `cluster apply`. It never loses a write. This file founds a cluster or starts one that has no leader, and
 // changes.ts plans for one that runs.
 
-import type { ClusterFile } from '../file.ts'
-import { holdOf, type Sightings } from '../observe/report.ts'
+import { largestOf } from '../../../common/lists.ts'
+import { type ClusterFile, foundersIn } from '../file.ts'
+import { whyNoRollingUpgrade } from '../floor.ts'
+import type { Sightings } from '../observe/report.ts'
 import { planRunningCluster } from './changes.ts'
 import {
   type CommandPlan,
@@ -59,6 +61,8 @@ export function planApply(file: ClusterFile, seen: Sightings, wishes: ApplyWishe
   const cluster = holders[0]?.data.cluster
   const guide = guideAmong([...holders, ...survey.removed.filter(({ data }) => data?.cluster === cluster)])
   refuseUnlistedMembers(file, holders, guide)
+  // This comes after the checks of the file, so that the operator has corrected it before all nodes stop.
+  refuseRollingUpgrade(file, survey)
   if (guide === undefined) return planStart(file, { wanted, holders }, wishes)
 
   const members = holders.filter(({ id, state }) => listsMember(guide, id) && state !== 'removed')
@@ -73,19 +77,36 @@ export function planApply(file: ClusterFile, seen: Sightings, wishes: ApplyWishe
 
 /** Only the hold of a step is this command's own. Another one protects a restore or a recovery. */
 function refuseHolds({ name }: ClusterFile, wanted: readonly WantedMachine[]): void {
-  for (const machine of wanted) {
-    const hold = holdOf(machine)
-    if (hold === null || hold.kind === 'step') continue
+  for (const { id, hold, holdKind } of wanted) {
+    if (hold === null || holdKind === 'step') continue
     const release = `run \`raft-sidecar-install ${name} --release\` on each machine`
     const giveUp = wanted.some(isEmpty)
       ? 'finish it first, and then undo it. If it cannot finish, run `raft-sidecar cluster recover`'
       : release
     const advice =
-      hold.kind === 'installer'
+      holdKind === 'installer'
         ? `Finish the restore or the recovery that you have begun with the installer. Then ${release}.`
         : `Repeat that command to finish its work. To give it up, ${giveUp}.`
-    refusePlan(`${machine.id} is held by \`${hold.command}\`. ${advice}`)
+    refusePlan(`${id} is held by \`${hold}\`. ${advice}`)
   }
+}
+
+/** Stopped nodes pass whatever their release, and `planStart` upgrades them together. */
+function refuseRollingUpgrade({ name }: ClusterFile, { wanted, removed }: MachineSurvey): void {
+  const running = [...wanted, ...removed].filter(({ state }) => state === 'running')
+  // The installed package stands in for a node that does not say its release.
+  const installed = running.flatMap(({ id, installed }) => (installed ? [[id, installed.release]] : []))
+  const reported = running.flatMap(({ releases = {} }) => Object.entries(releases))
+  const releases = Object.fromEntries([...installed, ...reported])
+  // Nodes that all run the wanted package may have just started on old data. Their leader raises the version itself.
+  const isUpgrade = wanted.some(
+    ({ state, installed, listed, needsRestart }) =>
+      state === 'running' && (needsRestart || installed?.build !== listed.package.build),
+  )
+  const versions = running.flatMap(({ node }) => (node?.hasLeader ? node.clusterVersion : []))
+  const clusterVersion = isUpgrade && versions.length > 0 ? largestOf(versions) : null
+  const refusal = whyNoRollingUpgrade({ releases, clusterVersion }, name, 'repeat this command')
+  if (refusal !== null) refusePlan(refusal)
 }
 
 function isEmpty({ files }: SeenMachine): boolean {
@@ -100,7 +121,7 @@ export function hasReturned({ id, data, node }: DataHolder, all: readonly DataHo
 }
 
 function refuseUnlistedMembers(file: ClusterFile, holders: readonly DataHolder[], guide: GuideNode | undefined): void {
-  const named = holders.flatMap(({ settings }) => settings.MEMBERS?.split(',').map((each) => each.split('=')[0]) ?? [])
+  const named = holders.flatMap(({ settings }) => foundersIn(settings).map(({ id }) => id))
   const unlisted = outsiders(file, guide ?? holders[0]).filter(
     ({ id }) => named.includes(id) || guide?.node.permanent.includes(id),
   )

@@ -56,7 +56,7 @@ export function describeConsequences(
 function lossOfRestore(kept: FoundData, present: readonly DataCopy[]): PlannedLoss | null {
   if (present.length === 0) return null
   const { index } = kept.last
-  const hasPoint = (best: DataCopy) => (kept.begins === undefined ? best.after <= index : isFromCluster(kept, best))
+  const hasPoint = (best: DataCopy) => isFromCluster(kept, best)
   const count = (best: DataCopy) => Math.max(best.last.index - (hasPoint(best) ? index : best.after), 0)
   const what = present.map((best) =>
     hasPoint(best)

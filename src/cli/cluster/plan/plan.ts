@@ -99,8 +99,8 @@ export interface SourceTrial {
 export interface FoundData {
   readonly last: EntryId
   readonly timestamp: string
-  /** The warnings of a recovery. For a restore, release 0.10 has this text in place of `summary` and `begins`. */
-  readonly text: string
+  /** The warnings of a recovery. Only a restore has the other two fields. */
+  readonly text?: string
   readonly summary?: PlanSummary
   /** The earliest index that the backup shows of its own cluster. */
   readonly begins?: number

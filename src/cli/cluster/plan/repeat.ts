@@ -89,10 +89,8 @@ export function hasRestored(wish: RestoreWish, found: FoundData, machines: reado
   const origin = originOf(running, machines)
   if (origin !== null) return isRestoredBy(origin, wish, found)
   const copies = dataCopies(machines)
-  // Only a founder has the record. An agent of 0.10 does not name the founders, so an earlier cluster raises the doubt.
-  const isLost = copies
-    .filter(({ cluster }) => cluster === running.cluster)
-    .every(({ hasJoined }) => hasJoined ?? copies.some(({ after }) => after < running.after))
+  // Only a founder has the record.
+  const isLost = copies.filter(({ cluster }) => cluster === running.cluster).every(({ hasJoined }) => hasJoined)
   const isOwn = wish.backup === null || copies.some((copy) => isFromCluster(found, copy))
   const isOwnEnd = isOwn && wish.until === undefined
   if (isLost && (isOwnEnd || found.timestamp <= timeOfFounding(running))) refuseWithoutRecord(wish, running)

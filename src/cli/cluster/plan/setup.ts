@@ -1,17 +1,20 @@
 // Compares one machine with the file: what it should have, what differs, and which changes are refused.
 
 import { isOlder } from '../../../common/package.ts'
-import { knownNames } from '../../../server/config/settings.ts'
 import { formatSize, parseSizeBytes } from '../../../common/size.ts'
+import { knownNames } from '../../../server/config/settings.ts'
 import { shownListenerUrl } from '../../../server/config/urls.ts'
+import { plainForm } from '../../../server/config/written-forms.ts'
 import {
   applicationUrls,
   type ClusterFile,
   defaultTokens,
   derivedSettings,
   fileSettings,
+  foundersIn,
   hasHooks,
   isSettingOfFile,
+  type SettingValues,
 } from '../file.ts'
 import { hasPlaceholder } from '../hidden-secrets.ts'
 import { listNames, type MachineSetup, type PlanStep, refusePlan, type SetUpAction } from './plan.ts'
@@ -32,12 +35,16 @@ export function changeFor(file: ClusterFile, machine: WantedMachine, shared: Sha
   const settings = Object.fromEntries(Object.entries(listed.settings).filter(([, value]) => value !== ''))
   // `none` stays, because the node would not start without it while its snapshot holds the state of the hooks.
   if (machine.settings.APP_URL) settings.APP_URL ??= 'none'
-  const sorted = (members = '') => members.split(',').sort().join()
-  if (machine.settings.MEMBERS && sorted(machine.settings.MEMBERS) === sorted(settings.MEMBERS))
+  const sorted = (values: SettingValues) =>
+    foundersIn(values)
+      .map(({ id, peerAddress }) => `${id}=${peerAddress}`)
+      .sort()
+      .join()
+  if (machine.settings.MEMBERS && sorted(machine.settings) === sorted(settings))
     settings.MEMBERS = machine.settings.MEMBERS
   const secrets = secretsFor(machine, shared)
   const afterBackup = file.afterBackup ?? (machine.hasOtherServices ? machine.afterBackup : null)
-  const backupLog = listed.package.hasAgent ? (file.backupLog ?? 'with-backups') : machine.backupLog
+  const backupLog = file.backupLog ?? 'with-backups'
   const build = installed?.release === listed.package.release ? 'another build of ' : ''
   const restartFor = [
     installed?.build !== listed.package.build &&
@@ -147,7 +154,8 @@ export function refuseHarmfulChanges(file: ClusterFile, machines: readonly Wante
     if (hasHooks(own) && settings.APP_WEBHOOK_URL)
       refusePlan('Cannot replace APP_URL with APP_WEBHOOK_URL in one step. Follow docs/webhooks/listeners.md.')
   }
-  const limit = ({ defaultStoreBytes }: SeenMachine, text = '') => parseSizeBytes(text) ?? defaultStoreBytes
+  const limit = ({ defaultStoreBytes }: SeenMachine, text = '') =>
+    parseSizeBytes(plainForm('MAX_STORE_BYTES', text, '/')) ?? defaultStoreBytes
   for (const machine of machines) {
     const wanted = limit(machine, machine.listed.settings.MAX_STORE_BYTES)
     // A full store may exceed its limit, so only a limit that falls is refused.

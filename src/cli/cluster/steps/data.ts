@@ -17,7 +17,6 @@ import { recoverTo, tryRecovery } from '../../offline/recover.ts'
 import { restore } from '../../offline/restore.ts'
 import { tryRestore } from '../backup.ts'
 import { inspectFiles } from '../observe/data.ts'
-import { holdOfStep } from '../observe/report.ts'
 import type { MachineAction, SourceTrial, TrialOutcome } from '../plan/plan.ts'
 import { createDataDirectory, dataDirectoryOf, type ServiceLayout, savedText, saveText } from '../service.ts'
 import { endHold, holdNode } from './unit.ts'
@@ -36,7 +35,7 @@ export async function holdForGoingBack(service: ServiceLayout, command: string):
 
 async function whileHeld(service: ServiceLayout, work: (directory: string) => Promise<unknown>): Promise<void> {
   const wasHeld = existsSync(service.hold)
-  if (!wasHeld) await holdNode(service, holdOfStep)
+  if (!wasHeld) await holdNode(service, { kind: 'step', command: 'raft-sidecar cluster apply' })
   await work(createDataDirectory(service)).finally(() => wasHeld || endHold(service))
 }
 

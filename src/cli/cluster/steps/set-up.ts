@@ -24,7 +24,7 @@ import {
   unitDirectory,
 } from '../service.ts'
 import { checkNewCertificate } from './certificate.ts'
-import { poll, startNode, stopUnit, untilSafeToStop } from './unit.ts'
+import { poll, startNode, untilSafeToStop } from './unit.ts'
 
 /** Resolves with null, or with the reason why the step has not begun and must be asked for again. */
 export async function setUpMachine(
@@ -57,12 +57,10 @@ export async function setUpMachine(
   saveSettings(service, setup)
   saveText(service.turnedOff, null)
   saveText(afterBackupFile, setup.afterBackup, 0o700)
-  // An installer from before 0.10 would restart a running node itself, and then wait for the application.
-  if (!deb.hasAgent && node !== 'keep') await stopUnit(service.unit)
   await runInstaller(service, setup)
   // The installer does not sync its files, and they may hold the only copy of a new secret.
   await runTool('sync', ['--file-system', service.env])
-  if (node === 'restart' && deb.hasAgent) await untilSafeToStop(service)
+  if (node === 'restart') await untilSafeToStop(service)
   if (node === 'restart' || (node === 'start' && !(await hasComeUp(service)))) await startNode(service, 'restart')
   saveText(service.managed, deb.build)
   if (action.marksRestart) saveText(service.restarted, new Date().toISOString())
@@ -138,8 +136,7 @@ function secretTexts({ peer, app, tokens, singleToken, files }: MachineSecrets) 
 
 async function runInstaller(service: ServiceLayout, setup: MachineSetup): Promise<void> {
   const { peer, files } = setup.secrets
-  const given = [service.name]
-  if (setup.package.hasAgent) given.push('--no-restart', `--backup-log=${setup.backupLog}`)
+  const given = [service.name, '--no-restart', `--backup-log=${setup.backupLog}`]
   if (peer.length > 0 && files.TLS_CERT) given.push('--keep-secret')
   if (!files.APP_HEADERS_FILE) saveText(service.files.APP_HEADERS_FILE, null)
   const directory = mkdtempSync('/run/raft-sidecar-secrets-')

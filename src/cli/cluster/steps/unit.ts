@@ -16,7 +16,7 @@ import {
   unitProperties,
 } from '../service.ts'
 
-export async function stopUnit(unit: string): Promise<void> {
+async function stopUnit(unit: string): Promise<void> {
   if ((await unitProperties(unit)).ActiveState === 'inactive') return
   // An application that restarts would cancel an ordinary stop.
   await runTool('systemctl', ['stop', '--job-mode=replace-irreversibly', unit])

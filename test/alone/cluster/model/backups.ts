@@ -32,7 +32,7 @@ export function chooseHere(world: World, { backup, until, without }: RestoreSour
 
 export function foundIn({ last, timestamp, after }: Log) {
   const summary = { keeps: `Keeps ${last.index}.`, loses: 'Loses the rest.', listeners: null, notUsed: [] }
-  return { last, timestamp, text: '', summary: { ...summary, details: ['A detail.'] }, begins: after }
+  return { last, timestamp, summary: { ...summary, details: ['A detail.'] }, begins: after }
 }
 
 export function cutAt(log: Log, index: number): Log {

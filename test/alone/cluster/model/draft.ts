@@ -3,7 +3,8 @@
 import type { Deb } from '../../../../src/cli/cluster/deb.ts'
 import { type ClusterFile, certificateSettings } from '../../../../src/cli/cluster/file.ts'
 
-const firstRelease = 10
+/** No history takes enough steps back from this release to reach the floor. */
+const firstRelease = 50
 
 export class Draft {
   /** The minor release. Every even one has a new cluster version. */
@@ -24,14 +25,9 @@ export class Draft {
     return this.machines.find((each) => each.id === id) as Draft['machines'][number]
   }
 
-  /** The agent comes from the package that the file names, whichever is installed. The first release lacks "keep". */
-  canKeepSecrets(id: string): boolean {
-    return (this.entry(id).release ?? this.release) > firstRelease
-  }
-
   read(): ClusterFile {
     const { tokens, afterBackup, backupLog, certificates, wanted } = this
-    const members = wanted.map(({ id, ssh }) => `${id}=${ssh}`).sort()
+    const members = wanted.map(({ id, ssh }) => `${id}=${ssh}:4000`).sort()
     const names = certificates > 0 ? certificateSettings : []
     const contentOf = (path: string, id: string) => `${path === 'TLS_KEY' ? 'hush' : 'public'}-${id}-${certificates}`
     const machines = wanted.map(({ id, ssh, release }) => ({
@@ -47,7 +43,7 @@ export class Draft {
   }
 }
 
-function debOf(minor: number): Deb {
+export function debOf(minor: number): Deb {
   const release = `0.${minor}.0`
-  return { release, build: release, path: release, architecture: 'amd64', clusterVersion: minor >> 1, hasAgent: true }
+  return { release, build: release, path: release, architecture: 'amd64', clusterVersion: minor >> 1 }
 }

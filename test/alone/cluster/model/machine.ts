@@ -45,7 +45,6 @@ export class Machine {
   leader: Machine | null = null
   wasRemoved = false
   hold: string | null = null
-  /** Undefined for a hold of release 0.10, which the model's steps imitate. */
   holdKind: NodeHold['kind'] | undefined
   isApplicationDeployed = false
   awaited: ServiceReport['awaited'] = null

@@ -14,6 +14,7 @@ export function reportOf(world: World, machine: Machine, { readsOld, dials }: Re
   return {
     version: 1,
     installed,
+    releases: process && data ? { [machine.id]: process.deb.release } : {},
     settings,
     secrets,
     handedToken,
@@ -47,6 +48,7 @@ export function reportOf(world: World, machine: Machine, { readsOld, dials }: Re
     backups: !backup ? 'none' : data && backup.last.index >= data.after ? 'current' : 'earlier',
     node: process && data && nodeOf(world, machine, data),
     diagnosis: process ? 'It runs.' : 'The node does not run.',
+    problems: [],
     listening: dialled.filter(({ peerAddress }) => world.at(peerAddress).process).map(({ id }) => id),
   }
 }

@@ -84,7 +84,7 @@ export class Site {
     this.draft.entry(id).ssh = this.world.addMachine()
   }
 
-  /** Makes the machines look as the five commands of release 0.9 have left them. */
+  /** Makes the machines look as the installer leaves them without tokens. */
   disown(): void {
     for (const machine of this.world.machines) {
       machine.managed = machine.handedToken = null
@@ -176,9 +176,8 @@ export class Site {
     return new Map(
       this.draft.machines.map(({ id }) => {
         const options = { readsOld: verb !== undefined, dials }
-        const canKeepSecrets = this.draft.canKeepSecrets(id)
         const sighting = this.machine(id).isOn
-          ? { report: { ...reportOf(this.world, this.machine(id), options), canKeepSecrets } }
+          ? { report: reportOf(this.world, this.machine(id), options) }
           : { error: 'timeout', answers: false }
         return [id, this.mistake.sees?.(sighting) ?? sighting]
       }),
@@ -189,7 +188,7 @@ export class Site {
     const machine = this.machine(step.on)
     if (!machine.isOn || skips?.(step)) throw new StepFailure('The connection was lost.')
     this.#giveUpSilentMajority()
-    const action = this.draft.canKeepSecrets(step.on) ? withKeptSecrets(step.action, machine) : step.action
+    const action = withKeptSecrets(step.action, machine)
     assert(!JSON.stringify(action).includes('<keep:'), 'an agent takes "keep" for a secret')
     const check = referee.watch(machine, action)
     for (const _ of carryOut(this.world, machine, action))

@@ -43,6 +43,7 @@ export function* carryOut(world: World, machine: Machine, action: MachineAction)
       return
     case 'hold':
       machine.hold = action.command
+      machine.holdKind = 'going-back'
       machine.stop()
       machine.awaited = null
       if (data && machine.firstTry?.cluster !== data.cluster) machine.firstTry = data
@@ -93,7 +94,7 @@ export function readSource(world: World, machine: Machine, source: DataSource): 
 
 function* replaceFiles(machine: Machine) {
   const { hold } = machine
-  machine.hold ??= 'raft-sidecar cluster apply'
+  if (hold === null) Object.assign(machine, { hold: 'raft-sidecar cluster apply', holdKind: 'step' })
   machine.stop()
   machine.isHalfReplaced = true
   yield

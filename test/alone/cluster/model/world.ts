@@ -1,6 +1,7 @@
 // How the nodes of the model found, join, elect and commit. Every leader must have all acknowledged writes.
 
 import assert from 'node:assert/strict'
+import { floorVersion } from '../../../../src/common/cluster-version.ts'
 import { beginningAfter } from '../../../../src/server/raft/beginning.ts'
 import { type Log, Machine } from './machine.ts'
 import type { Command } from './site.ts'
@@ -49,8 +50,15 @@ export class World {
       after: beginningAfter({ index: 0, term: 0 }, this.#nowMs).index,
     }
     const end = { index: (last?.index ?? after) + 1, term: 1 }
-    const identity = { cluster: 'production', owner: 'p1', after, clusterVersion: 0, members: [], origin: null }
-    this.production.push({ ...identity, last: end, timestamp, writes: [end.index] })
+    const identity = {
+      cluster: 'production',
+      owner: 'p1',
+      after,
+      clusterVersion: floorVersion,
+      members: [],
+      origin: null,
+    }
+    this.production.push({ ...identity, hasJoined: false, last: end, timestamp, writes: [end.index] })
   }
 
   addMachine(): string {
@@ -124,7 +132,13 @@ export class World {
     this.#cluster = `c${last.term % 100_000}`
     this.acknowledged = from.writes
     this.foundedBy = null
-    const identity = { cluster: this.#cluster, owner: on.id, after: last.index, clusterVersion: 0, hasJoined: false }
+    const identity = {
+      cluster: this.#cluster,
+      owner: on.id,
+      after: last.index,
+      clusterVersion: floorVersion,
+      hasJoined: false,
+    }
     on.data = { ...from, ...identity, last, timestamp, members: members.map(({ member }) => member) }
   }
 
@@ -164,7 +178,7 @@ export class World {
   }
 
   #named({ process }: Machine): Machine[] {
-    return process?.settings.MEMBERS?.split(',').map((each) => this.at(each.split('=')[1])) ?? []
+    return process?.settings.MEMBERS?.split(',').map((each) => this.at(each.split(/[=:]/)[1])) ?? []
   }
 
   #found(founder: Machine): void {

@@ -9,15 +9,12 @@ import { reportOf } from '../model/report.ts'
 import { type Command, Site } from '../model/site.ts'
 import { Wire } from '../model/wire.ts'
 
-/** The model's releases, of which only the later one has an agent that knows "keep". */
-const [earlier, later] = [10, 11]
 const all = ['n1', 'n2', 'n3']
 const nothing = { machines: [], secrets: [] }
 
-async function foundedWith(release: number): Promise<Site> {
+async function foundedWithSecrets(): Promise<Site> {
   const site = new Site()
   site.add(3)
-  site.draft.release = release
   site.draft.settings = { APP_WEBHOOK_URL: 'https://app/hush-path?hush-query' }
   site.draft.afterBackup = 'hush-script'
   await succeeds(site, { new: true })
@@ -45,11 +42,11 @@ function heldBy({ world }: Site) {
 }
 
 test('an upgrade, a changed setting, a restart and a restore send no secret, and every machine keeps its own', async () => {
-  const site = await foundedWith(earlier)
+  const site = await foundedWithSecrets()
   site.draft.certificates = 1
   await succeeds(site)
   const before = heldBy(site)
-  site.draft.release = later
+  site.draft.release++
   assert.deepEqual(await travelled(site), nothing)
   site.draft.settings.ZONE = 'a'
   assert.deepEqual(await travelled(site), nothing)
@@ -59,30 +56,14 @@ test('an upgrade, a changed setting, a restart and a restore send no secret, and
   assert.deepEqual(heldBy(site), before)
 })
 
-test('a rollback to an agent without "keep" sends the secrets after a warning', async () => {
-  const site = await foundedWith(later)
-  const before = heldBy(site)
-  site.draft.release = earlier
-  assert.match((await site.run({ declines: true })).output, /sudo LOGS/)
+test('a declined warning sends no secret', async () => {
+  const site = await foundedWithSecrets()
+  assert.match((await site.run({ rotate: 'secret', declines: true })).output, /sudo LOGS/)
   assert.doesNotMatch(String(site.wire?.log), /hush/)
-  assert.deepEqual((await travelled(site)).machines, all)
-  assert.deepEqual(heldBy(site), before)
-})
-
-test('while a machine is held back, the secrets travel only through that machine', async () => {
-  const site = await foundedWith(earlier)
-  const before = heldBy(site)
-  site.draft.release = later
-  site.draft.entry('n2').release = earlier
-  site.draft.settings.ZONE = 'a'
-  assert.deepEqual((await travelled(site)).machines, ['n2'])
-  delete site.draft.entry('n2').release
-  assert.deepEqual(await travelled(site), nothing)
-  assert.deepEqual(heldBy(site), before)
 })
 
 test('a rotation sends only the new secret, and retiring the old one sends none', async () => {
-  const site = await foundedWith(later)
+  const site = await foundedWithSecrets()
   for (const name of ['secret', 'application', 'APP_SECRET']) {
     const fresh = `hush-${name}-${site.outcomes.length}`
     assert.deepEqual(await travelled(site, { rotate: name }), { machines: all, secrets: [fresh] })
@@ -93,14 +74,14 @@ test('a rotation sends only the new secret, and retiring the old one sends none'
 })
 
 test('a new machine gets the secrets from one other machine', async () => {
-  const site = await foundedWith(later)
+  const site = await foundedWithSecrets()
   site.add()
   assert.deepEqual((await travelled(site)).machines, ['n1', 'n4'])
   assert.deepEqual(heldBy(site)[3], heldBy(site)[0])
 })
 
 test("a listener's URL travels only in its new parts, and a script that has left the file is removed", async () => {
-  const site = await foundedWith(later)
+  const site = await foundedWithSecrets()
   const url = 'https://other/hush-path?hush-new'
   site.draft.settings.APP_WEBHOOK_URL = url
   site.draft.afterBackup = null
@@ -109,9 +90,9 @@ test("a listener's URL travels only in its new parts, and a script that has left
 })
 
 test('a new certificate counts as a secret only if its file holds a key', async () => {
-  const site = await foundedWith(later)
+  const site = await foundedWithSecrets()
   const { settings, secrets, installed } = site.machine('n1')
-  const report = { ...reportOf(site.world, site.machine('n1'), { readsOld: false, dials: null }), canKeepSecrets: true }
+  const report = reportOf(site.world, site.machine('n1'), { readsOld: false, dials: null })
   const carries = (TLS_CERT: string) => {
     const setup = { package: installed, settings, secrets: { ...secrets, files: { TLS_CERT } }, afterBackup: null }
     return carriesSecrets(withKeepWords({ type: 'set-up', setup } as MachineAction, { report }))
@@ -121,7 +102,7 @@ test('a new certificate counts as a secret only if its file holds a key', async 
 })
 
 test('a step changes nothing if a secret that it should keep has gone since the report', async () => {
-  const site = await foundedWith(later)
+  const site = await foundedWithSecrets()
   site.draft.settings.ZONE = 'a'
   const betweenStages = () => {
     for (const machine of site.world.machines) machine.afterBackup = null

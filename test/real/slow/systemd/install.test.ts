@@ -18,6 +18,7 @@ import { join } from 'node:path'
 import { it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { judgeStop } from '../../../../src/cli/commands/safe-to-stop.ts'
+import { programFile } from '../../../../src/common/package.ts'
 import { readInstance } from '../../../../src/server/config/client-config.ts'
 import { newPeerSecret, parsePeerSecrets } from '../../../../src/server/config/config.ts'
 import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
@@ -160,10 +161,12 @@ it('only a file that holds its kind of value replaces a credential', onLinux, ()
   )
 })
 
+const forAgent = { node: process.execPath, program: programFile }
+
 /** Runs commands that use these functions of the installer. */
 function withFunctions(names: readonly string[], commands: string, variables: Readonly<Record<string, string>> = {}) {
   const functions = `eval "$(sed -n '${names.map((name) => `/^${name}()/,/^}/p`).join('; ')}' "$0")"`
-  const env = { PATH: process.env.PATH, ...variables }
+  const env = { PATH: process.env.PATH, ...forAgent, ...variables }
   return spawnSync('sh', ['-euc', `${functions}\n${commands}`, script], { encoding: 'utf8', env })
 }
 
@@ -228,10 +231,10 @@ it(
     symlinkSync(disk, join(root, 'link'))
     writeFileSync(join(root, 'shop.env'), `DATA_DIR=${root}/link/shop\n`)
     const real =
-      `fail put use_name saved_value data_directory disks_file missing_disk disk_lines tie_to_disks record_disks
+      `fail put use_name agent saved_value data_directory disks_file missing_disk disk_lines tie_to_disks record_disks
     check_disks upgrade install_instance replace_data`.split(/\s+/)
     const idle =
-      'install_units provide_application_token provide_application_urls restart check_application_urls check_settings find_node'
+      'install_units provide_application_token provide_application_urls restart check_application_urls check_settings check_release check_systemd find_node'
     const faked = `${idle.replace(/\w+/g, '$&() { :; };')} instances() { echo shop; }; while_stopped() { echo "$1"; }
     systemctl() { case $* in show*sidecar@shop) echo -/optional /bound/shop:/inside:rbind ;; esac; }
     mountpoint() { echo "$mounted" | grep -Fqx "$2"; }`
@@ -275,7 +278,12 @@ function install(directory: string, ...given: readonly string[]) {
     'put',
     'use_name',
     'check_value',
+    'agent',
     'saved_value',
+    'credential',
+    'is_credential',
+    'keep_credential',
+    'remove_secret',
     'check_application_urls',
     'set_setting',
     'as_service',
@@ -290,11 +298,12 @@ function install(directory: string, ...given: readonly string[]) {
   const run = [
     `eval "$(sed -n '${real.map((name) => `/^${name}()/,/^}/p`).join('; ')}' "$0")"`,
     ...faked.split(' ').map((name) => `${name}() { echo ${name}; }`),
-    'umask 077; setpriv() { false; }; is_held() { false; }',
+    'umask 077; setpriv() { false; }; is_held() { false; }; check_systemd() { :; }; find_node() { :; }',
+    'check_release() { :; }',
     'keep_tokens() { cat "$settings/shop.application-variables"; }',
     'install_instance shop JOIN=127.0.0.1:4000 "$@"',
   ]
-  const env = { PATH: process.env.PATH, settings: directory, package: directory, units: directory }
+  const env = { PATH: process.env.PATH, ...forAgent, settings: directory, package: directory, units: directory }
   return spawnSync('sh', ['-euc', run.join('\n'), script, ...given], { encoding: 'utf8', env })
 }
 
@@ -426,6 +435,60 @@ it('APP_URL=none reaches the node but not the application, and lets a listener f
   }
 })
 
+/** The ways to write a line that the node accepts. */
+const forms: Readonly<Record<string, (name: string, value: string) => string>> = {
+  export: (name, value) => `export ${name}=${value}\n`,
+  'a byte order mark': (name, value) => `\ufeff${name}=${value}\n`,
+  'quotes and CRLF': (name, value) => `  ${name} = " ${value}"\r\n`,
+  'a colon and CR': (name, value) => `# A comment\r${name}: '${value}'\r`,
+  'two lines': (name, value) => `${name}=${value.slice(0, 4)}\\\n${value.slice(4)}`,
+}
+for (const [form, line] of Object.entries(forms)) {
+  it(`the installer reads and replaces a setting with ${form}`, onLinux, async (t) => {
+    const directory = await temporaryDirectory(t)
+    const saving = (name: string, value: string, ...given: readonly string[]) => {
+      writeFileSync(`${directory}/shop.env`, line(name, value))
+      return install(directory, ...given).stderr
+    }
+    const variables = () => readFileSync(`${directory}/shop.application-variables`, 'utf8')
+    const url = 'http://127.0.0.1:8080/raft'
+    assert.match(saving('APP_URL', url, 'APP_URL=', listener), /has APP_URL/)
+    assert.equal(saving('APP_URL', url), '')
+    assert.equal(variables(), `RAFT_DEFAULT_URL=http://127.0.0.1:4001\nRAFT_APP_URL=${url}\n`)
+    assert.equal(saving('API_LISTEN', '127.0.0.1:5001'), '')
+    assert.equal(variables(), 'RAFT_DEFAULT_URL=http://127.0.0.1:5001\n')
+
+    writeFileSync(`${directory}/token`, '0123456789abcdef')
+    for (const name of ['MEMBERS', 'APP_SECRET']) {
+      assert.equal(saving(name, 'n1=127.0.0.1:4000', `APP_SECRET_FILE=${directory}/token`), '')
+      assert.match(readFileSync(`${directory}/shop.env`, 'utf8'), /^(# A comment\r)?JOIN=127.0.0.1:4000\n$/)
+    }
+  })
+}
+
+it('a changed setting leaves one line for it, and every byte of the other lines', onLinux, async (t) => {
+  const directory = await temporaryDirectory(t)
+  const file = join(directory, 'shop.env')
+  const others = '# Z\xfcrich\r\nJOIN=127.0.0.1:4000\r\nZONES=a\n'
+  writeFileSync(file, `ZONE=b\n${others}export ZONE=c`, 'latin1')
+  assert.equal(install(directory, 'ZONE=b').stderr, '')
+  assert.deepEqual([readFileSync(file, 'latin1'), statSync(file).mode & 0o777], [`ZONE=b\n${others}`, 0o644])
+  utimesSync(file, 0, 0)
+  assert.equal(install(directory, 'ZONE=b').stderr, '')
+  assert.equal(statSync(file).mtimeMs, 0, 'a newer file would restart the node')
+})
+
+it('a DATA_DIR that cannot be read is not taken for the default', onLinux, async (t) => {
+  const settings = await temporaryDirectory(t)
+  writeFileSync(join(settings, 'shop.env'), 'DATA_DIR="/srv/shop\n')
+  const real = ['fail', 'use_name', 'agent', 'saved_value', 'data_directory', 'record_disks', 'replace_data']
+  const faked = 'check_disks() { :; }; find_node() { :; }; tie_to_disks() { echo changed; }'
+  const run = `${faked}; replace_data shop --begin-empty`
+  const { status, stdout, stderr } = withFunctions(real, run, { settings, data: '/d' })
+  assert.deepEqual([status, stdout], [1, ''])
+  assert.match(stderr, /line 1 of .* needs one pair of quotes/)
+})
+
 const refusals: readonly (readonly [what: string, saved: string | null, given: string[], message: RegExp])[] = [
   ['both URLs', null, [hooks, listener], /Cannot set both/],
   ['APP_URL beside a saved listener', listener, [hooks], /Cannot set both/],
@@ -493,7 +556,7 @@ it(
     const [given, env] = [join(settings, 'ca.pem'), join(settings, 'shop.env')]
     writeFileSync(given, pem('CERTIFICATE'))
     writeFileSync(env, '')
-    const real = ['put', 'check_value', 'set_setting', 'saved_value', 'keep_authorities', 'is_outdated']
+    const real = ['put', 'agent', 'check_value', 'set_setting', 'saved_value', 'keep_authorities', 'is_outdated']
     const faked = 'as_service() { "$@"; }; systemctl() { echo 2001-01-01; }'
     const variables = { settings, env, given, units: settings, name: 'shop', credentials: '' }
     const succeeds = (command: string) => withFunctions(real, `${faked}; ${command}`, variables).status === 0

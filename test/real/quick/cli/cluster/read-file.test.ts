@@ -5,7 +5,9 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
+import { floorRelease } from '../../../../../src/cli/cluster/floor.ts'
 import { readOutline } from '../../../../../src/cli/cluster/read-file.ts'
+import { layoutOf, savedSettings } from '../../../../../src/cli/cluster/service.ts'
 import { settingsText } from '../../../../../src/cli/cluster/steps/set-up.ts'
 import { readSettingsFile } from '../../../../../src/server/config/settings-file.ts'
 import { temporaryDirectory } from '../../../../tools/apps/temporary-directory.ts'
@@ -19,7 +21,7 @@ settings:
   MAX_LOG_ENTRIES: 20000    # a comment
 machines:
   n1: { ssh: admin@a, address: "10.0.0.1:4000", settings: { ZONE: 010 } }
-  n2: { ssh: b, address: 10.0.0.2:4000, package: old.deb }
+  n2: { ssh: b, address: 10.0.0.2:4000, package: previous.deb }
   n3: { removed: true }
 `
 
@@ -27,8 +29,11 @@ async function prepare(t: TestContext) {
   const directory = await temporaryDirectory(t)
   const write = (name: string, content: string | Buffer) => writeFileSync(join(directory, name), content)
   mkdirSync(join(directory, 'deb/DEBIAN'), { recursive: true })
-  for (const [name, fields] of Object.entries({ new: 'Version: 0.10.0\nCluster-Version: 14', old: 'Version: 0.9.0' })) {
-    write('deb/DEBIAN/control', `Package: raft-sidecar\n${fields}\nArchitecture: arm64\n`)
+  for (const [name, release] of Object.entries({ new: '0.100.0', previous: floorRelease, old: '0.9.0' })) {
+    write(
+      'deb/DEBIAN/control',
+      `Package: raft-sidecar\nVersion: ${release}\nCluster-Version: 14\nArchitecture: arm64\n`,
+    )
     write('deb/DEBIAN/md5sums', name)
     execFileSync('dpkg-deb', ['--nocheck', '-Zgzip', '--build', 'deb', `${name}.deb`], {
       cwd: directory,
@@ -51,10 +56,8 @@ describe('cluster.yaml', { skip }, () => {
     assert.deepEqual(file.machines[0]?.settings, settings)
     assert.equal(file.afterBackup, '#!/bin/sh\ntrue')
     assert.deepEqual(
-      file.machines.map(
-        ({ package: deb }) => `${deb.release} ${deb.architecture} ${deb.clusterVersion} ${deb.hasAgent}`,
-      ),
-      ['0.10.0 arm64 14 true', '0.9.0 arm64 13 false'],
+      file.machines.map(({ package: deb }) => `${deb.release} ${deb.architecture} ${deb.clusterVersion}`),
+      ['0.100.0 arm64 14', `${floorRelease} arm64 14`],
     )
     const windows = `\ufeff${usual.replaceAll('\n', ' \r\n')}`
     for (const form of [windows, usual.replace('a comment', 'a\u00a0comment'), `---\n${usual.trim()}`])
@@ -91,7 +94,8 @@ describe('cluster.yaml', { skip }, () => {
       [setting, 'TZ: "a\\nPEER_INSECURE=true"', /one line of text/],
       [setting, 'API_TOKEN: 0123456789abcdef', /remove the setting API_TOKEN\. The command/],
       [setting, 'TLS_CA: ca.crt', /TLS_CERT, TLS_KEY and TLS_CA are needed together/],
-      ['new.deb', 'old.deb', /must be release 0.10 or later/],
+      ['new.deb', 'old.deb', /old.deb is release 0.9.0. Name a `package` of [\d.]+ or later/],
+      ['previous.deb', 'old.deb', /old.deb is release 0.9.0. Name a `package` of [\d.]+ or later/],
       ['new.deb', 'copy.sh', /it is not a deb/],
       ['copy.sh', 'other.sh', /other.sh does not exist/],
     ] as const) {
@@ -112,11 +116,23 @@ describe('cluster.yaml', { skip }, () => {
     assert.equal((await settingsWith('TZ: null')).TZ, 'null')
   })
 
+  it('gives each value the form that a machine reports, so that another spelling restarts no node', async (t) => {
+    const written = { MAX_STORE_BYTES: '300 mi', LOG_LEVEL: 'Warning', LEAVE_ON_STOP: 'no', TZ: 'UTC' }
+    const plain = { MAX_STORE_BYTES: '300MiB', LOG_LEVEL: 'warn', LEAVE_ON_STOP: 'false', TZ: 'UTC' }
+    const lines = Object.entries(written).map(([name, value]) => `${name}: ${value}`)
+    const read = await prepare(t)
+    const { machines } = await (await read(usual.replace('MAX_LOG_ENTRIES: 20000', lines.join('\n  ')))).readRest()
+    assert.deepEqual(machines[1]?.settings, { ...machines[1]?.settings, ...plain })
+    const env = join(await temporaryDirectory(t), 'orders.env')
+    writeFileSync(env, `${settingsText(written)}\nAPP_URL=" "`)
+    assert.deepEqual(savedSettings({ ...layoutOf('orders'), env }), plain)
+  })
+
   it('merges an anchor with <<, and keys beside it win', async (t) => {
     const read = await prepare(t)
     const merging = usual
       .replace('settings: { ZONE: 010 }', 'settings: &common { ZONE: 010, TZ: UTC }')
-      .replace('package: old.deb', 'settings: { <<: *common, ZONE: b }')
+      .replace('package: previous.deb', 'settings: { <<: *common, ZONE: b }')
     const { ZONE, TZ } = (await (await read(merging)).readRest()).machines[1]?.settings ?? {}
     assert.deepEqual([ZONE, TZ], ['b', 'UTC'])
   })

@@ -12,6 +12,7 @@ import { until } from '../../../../../scripts/harness/until.ts'
 import { showClusterSecret } from '../../../../../src/cli/cluster/commands.ts'
 import { type Deb, debFacts } from '../../../../../src/cli/cluster/deb.ts'
 import type { ServiceReport } from '../../../../../src/cli/cluster/observe/report.ts'
+import type { MachineAction } from '../../../../../src/cli/cluster/plan/plan.ts'
 import { RemoteMachines } from '../../../../../src/cli/cluster/remote.ts'
 import { debHome } from '../../../../../src/cli/cluster/service.ts'
 import { SshSession, shellWord } from '../../../../../src/cli/cluster/ssh.ts'
@@ -198,7 +199,7 @@ it('a package for another processor is not uploaded', { skip: skip || (!processo
   })
 })
 
-/** Reports /run/report, with all its secrets as release 0.10 does, and saves each other request. */
+/** Reports /run/report, with all its secrets, and saves each other request. */
 const agent = `#!/bin/sh
 request=$(cat)
 case $request in *'"report"'*) cat /run/report ;; *) printf %s "$request" >/run/request; echo null ;; esac
@@ -257,6 +258,10 @@ it('only the secrets that a step needs travel', { skip: skip || (!processor && '
   await machines.carryOut(step)
   assert.equal(JSON.parse(readFileSync(at('logged.run/request'), 'utf8')).token, 'hush-root')
   assert.deepEqual(travelled(), ['hush-root'])
+
+  // The agent of the previous release needs this field to restart its node safely.
+  await machines.carryOut({ ...step, action: { type: 'set-up', setup: { package: deb } } as MachineAction })
+  assert.equal(JSON.parse(readFileSync(at('logged.run/request'), 'utf8')).setup.package.hasAgent, true)
 
   const file = at('cluster.yaml')
   writeFileSync(file, 'name: orders\npackage: agent.deb\nmachines:\n  n1: { ssh: logged-too }\n')
