@@ -1,13 +1,11 @@
 // The code blocks of the manual, by their heading, as an operator would copy them.
 
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 
 const manual = new URL('../../../docs/', import.meta.url)
 const pages = [
-  '../CHANGELOG.md',
   'machines/deploying.md',
   'operate/backups.md',
   'operate/disasters.md',
@@ -44,7 +42,7 @@ export function stepsOf(heading: string): readonly { readonly place: string; rea
 
 /** The first command within the sentences of a section that contains these words. */
 export function commandIn(heading: string, words: string): string {
-  const commands = sectionOf(sections, heading).match(/(?<=`)(sudo|raft-sidecar) [^`]*(?=`)/g)
+  const commands = sectionOf(sections, heading).match(/(?<=`)(sudo|systemctl|raft-sidecar(-install)?) [^`]*(?=`)/g)
   return commands?.find((command) => command.includes(words)) ?? assert.fail(`"${heading}" has no command "${words}"`)
 }
 
@@ -63,12 +61,6 @@ export function headingsToTest(): readonly string[] {
   const hasCommand = (section: string) =>
     blocksOf([section], headingOf(section), 'sh').some((block) => block.includes('raft-sidecar cluster '))
   return sections.filter((section) => section.includes('systemd/manual.ts') || hasCommand(section)).map(headingOf)
-}
-
-/** The blocks of a section in the manual of an earlier commit. */
-export function earlierCommandsOf(commit: string, page: string, heading: string): readonly string[] {
-  const text = execFileSync('git', ['show', `${commit}:docs/${page}`], { cwd: manual, encoding: 'utf8' })
-  return blocksOf(sectionsOf(text), heading, 'sh')
 }
 
 export function sectionsOf(page: string): readonly string[] {

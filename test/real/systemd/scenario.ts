@@ -1,7 +1,7 @@
 // The groups of steps. Each begins with new machines, so it can run alone, and its failure does not affect the next.
 
 import { join } from 'node:path'
-import { adoptFiveCommands, adoptRunbooks, moveFromNpm } from './groups/adoption.ts'
+import { adoptWithoutTokens, adoptWithTokens, moveFromNpm } from './groups/adoption.ts'
 import { checkBucket } from './groups/bucket.ts'
 import { checkCertificates, checkExpiry } from './groups/certificates.ts'
 import { checkChosenFiles } from './groups/chosen-files.ts'
@@ -22,6 +22,7 @@ import { checkMistakes } from './groups/mistakes.ts'
 import { checkArchive, checkNpm } from './groups/packages.ts'
 import { checkRedirects } from './groups/redirects.ts'
 import { checkRotations } from './groups/secrets.ts'
+import { checkStoppingAll } from './groups/stopping-all.ts'
 import { followTutorial } from './groups/tutorial.ts'
 import { Machine } from './machines/machine.ts'
 import { Operator } from './machines/operator.ts'
@@ -58,11 +59,12 @@ const groups: Readonly<Record<string, Group>> = {
   'Copies of every minute': checkCopies,
   'Copies in a bucket': checkBucket,
   'Send only the needed files': (world) => checkChosenFiles(world, 'present'),
-  'Send only the needed files to 0.10': (world) => checkChosenFiles(world, '0.10'),
+  'Send only the needed files to the previous release': (world) => checkChosenFiles(world, 'previous'),
   ...interruptions,
-  'Adopt the runbooks of 0.9': adoptRunbooks,
-  'Adopt the five commands of 0.9': adoptFiveCommands,
-  'The installer: from 0.6 and npm to the deb': moveFromNpm,
+  'Adopt, upgrade and roll back': adoptWithTokens,
+  'Adopt a cluster without tokens': adoptWithoutTokens,
+  'Stop all nodes and upgrade': checkStoppingAll,
+  'The installer: from npm to the deb': moveFromNpm,
   'The installer: secrets': checkInstallerSecrets,
   'The installer: going back': checkInstallerGoesBack,
   'The installer: mistakes': checkMistakes,

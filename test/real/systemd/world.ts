@@ -197,9 +197,9 @@ export class World {
   }
 
   /** Installs the deb without the operator's command. */
-  async installDeb(machines = this.members): Promise<void> {
-    for (const machine of machines) await machine.receive(this.pathOf(deb))
-    await Promise.all(machines.map((machine) => machine.sh(`dpkg -i /root/${deb}`)))
+  async installDeb(machines = this.members, path = this.pathOf(deb)): Promise<void> {
+    for (const machine of machines) await machine.receive(path)
+    await Promise.all(machines.map((machine) => machine.sh(`dpkg -i /root/${basename(path)}`)))
   }
 
   /** Boots the host `backup`, and adds the script for copies to the file. */

@@ -171,7 +171,7 @@ function withFunctions(names: readonly string[], commands: string, variables: Re
 }
 
 it('the installer takes only a Node.js that `engines` accepts', onLinux, () => {
-  const variables = { package: join(script, '../..'), program: 'main.js' }
+  const variables = { package: join(script, '../..'), program: 'main.js', node: '' }
   const find = (printed: string) =>
     withFunctions(['fail', 'find_node'], 'as_service() { echo "$printed"; }; find_node', { ...variables, printed })
   for (const release of ['20.18.1', '20.20.2', '22.6.0', '22.10.0', '24.3.0'])

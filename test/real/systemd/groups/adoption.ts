@@ -1,68 +1,58 @@
-// Clusters that earlier releases have installed, each by its own manual, move to this release while clients write.
+// Clusters that the installer of the previous release has set up move to this release while clients write.
 
 import assert from 'node:assert/strict'
-import { commitOfRelease, versionOfRelease } from '../../../../scripts/harness/previous-release.ts'
-import { until } from '../../../../scripts/harness/until.ts'
-import { newestVersion } from '../../../../src/common/cluster-version.ts'
-import type { Status } from '../../../../src/js/client/client.ts'
+import { previousRelease } from '../../../../scripts/release/list.ts'
 import { checkClosed, checkOpen } from '../machines/access.ts'
 import { deb, debOf, npmPackage, npmPackageOf } from '../machines/releases.ts'
-import { sshdSettings } from '../machines/site.ts'
-import { commandsOf, earlierCommandsOf } from '../manual.ts'
+import { commandsOf } from '../manual.ts'
 import type { World } from '../world.ts'
 import { runAnsibleTask, shareSecrets } from './installer.ts'
 import { addNpm } from './packages.ts'
 
-const lastWithRunbooks = '0.9.0'
+const previousDeb = 'previous.deb'
+/** HAProxy and the clients need the first two. An upgrade must keep the third, which is not the default. */
+const usualSettings = 'STATUS_LISTEN=0.0.0.0:4002 APP_URL=http://127.0.0.1:8080/raft --backup-log=never'
 
-const earlierDeb = 'earlier/raft-sidecar_0.9.0_amd64.deb'
-/** HAProxy and the clients need these. */
-const forClients = 'STATUS_LISTEN=0.0.0.0:4002 APP_URL=http://127.0.0.1:8080/raft'
-
-export async function adoptRunbooks(world: World): Promise<void> {
+export async function adoptWithTokens(world: World): Promise<void> {
   const [n1, , n3] = world.machines
-  const [install, addHooks] = runbook('Install')
-  const raise = 'settings="$settings MAX_STORE_BYTES=300MiB"'
-  await installEarlier(world, [...runbook('Runbooks'), addHooks, raise, install].join('\n'))
+  await installPrevious(world, () => runAnsibleTask(world, `${usualSettings} MAX_STORE_BYTES=300MiB`))
   await world.each("printf '#!/bin/sh\\n' | install /dev/stdin /etc/raft-sidecar/after-backup")
   const before = await configurationOf(world)
-  const program = () => n1.sh('sha256sum /usr/lib/raft-sidecar/dist/main.js')
-  const earlierProgram = await program()
+  const programs = () => world.each('cat /usr/lib/raft-sidecar/dist/*.js | sha256sum')
+  const [previous] = await programs()
+  const havePrevious = async () => (await programs()).map((program) => program === previous)
   await world.smoothStep('The file must have what the machines have', async () => {
     await world.refuses('apply', /^(?=.*APP_URL: )(?=.*MAX_STORE_BYTES: )(?=.*backupLog: never)(?=.*afterBackup: )/s)
     world.edit('Run your application beside the node')
-    world.file.settings.MAX_STORE_BYTES = '300MiB'
+    world.file.settings.MAX_STORE_BYTES = '300Mi'
     Object.assign(world.file, { backupLog: 'never', afterBackup: 'after-backup' })
     await world.paste("printf '#!/bin/sh\\n' >after-backup")
     await world.unchanged(() => world.follow('Adopt an existing cluster'))
-    assert.equal(await program(), earlierProgram, 'observing a machine installs nothing')
+    assert.deepEqual(await havePrevious(), [true, true, true], 'observing a machine installs nothing')
   })
   await world.smoothStep('Upgrade all machines but one', async () => {
-    world.entryOf(n3).package = earlierDeb
+    world.entryOf(n3).package = previousDeb
     await world.follow('Upgrade')
-    await untilVersion(world, versionOfRelease[lastWithRunbooks])
-    assert.notEqual(await program(), earlierProgram)
+    assert.deepEqual(await havePrevious(), [false, false, true])
   })
   await world.smoothStep('Roll one back', async () => {
     const [pid] = await world.pids()
-    world.entryOf(n1).package = earlierDeb
+    world.entryOf(n1).package = previousDeb
     await world.cluster('apply')
-    assert.equal(await program(), earlierProgram)
+    assert.deepEqual(await havePrevious(), [true, false, true])
     assert.notEqual((await world.pids())[0], pid)
   })
   await world.smoothStep('Upgrade all', async () => {
     for (const machine of [n1, n3]) delete world.entryOf(machine).package
     await upgrade(world, before)
+    assert.deepEqual(await havePrevious(), [false, false, false])
     await checkClosed(n1)
-    world.entryOf(n1).package = earlierDeb
-    await world.refuses('apply', /already uses later formats/)
   })
 }
 
-export async function adoptFiveCommands(world: World): Promise<void> {
+export async function adoptWithoutTokens(world: World): Promise<void> {
   const [n1] = world.machines
-  const [commands = ''] = runbook('Three machines in five commands')
-  await installEarlier(world, commands.replace(/MEMBERS=\S+/, `$& ${forClients}`))
+  await installPrevious(world, () => installWithoutTokens(world, 'name'))
   await world.smoothStep('Adopt and upgrade', async () => {
     for (const machine of world.members) world.entryOf(machine).address = `${machine.name}:4000`
     world.edit('Run your application beside the node')
@@ -80,28 +70,20 @@ export async function adoptFiveCommands(world: World): Promise<void> {
   })
 }
 
-/** With systemd 247, release 0.6 starts only with this drop-in. */
-const helpOldRelease = `systemctl --version | grep -q '^systemd 247' || exit 0
-  printf '[Service]\\nUMask=0066\\n' | install -D -m 644 /dev/stdin /etc/systemd/system/raft-sidecar@.service.d/mask.conf`
-
-/** An open installation of release 0.6 moves from npm to the deb, and is then closed, with the installer alone. */
+/** An open installation of the previous release moves from npm to the deb, and is then closed, with the installer alone. */
 export async function moveFromNpm(world: World): Promise<void> {
   const [n1, n2, n3] = world.machines
   const unit = '/etc/systemd/system/application@.service'
-  await world.step('Install release 0.6 with npm', async () => {
-    const old = await npmPackageOf('0.6.0')
+  await world.step('Install the previous release with npm', async () => {
+    const old = await npmPackageOf(previousRelease)
     await world.boot()
-    await world.each(`sed -i 's/^LoadCredential=/#&/' ${unit} && systemctl daemon-reload\n${helpOldRelease}`)
+    await world.each(`sed -i 's/^LoadCredential=/#&/' ${unit} && systemctl daemon-reload`)
     await world.startApplications()
-    await shareSecrets(world)
     for (const machine of world.members) await machine.receive(old, world.pathOf(deb))
     // With the Node.js of NodeSource, npm uses the same paths in /usr/bin as the deb.
     await Promise.all([addNpm(n1, '/usr'), addNpm(n2, '/usr/local'), addNpm(n3, '/usr/local')])
     await world.each('npm install --global /root/*.tgz')
-    const members = world.members.map(({ name, address }) => `${name}=${address}:4000`)
-    const settings = `PEER_SECRET_FILE=/root/peer.secret ${forClients} MEMBERS=${members.join()}`
-    for (const machine of world.members)
-      await machine.sh(`raft-sidecar-install orders NODE_ID=${machine.name} ${settings}`)
+    await installWithoutTokens(world, 'address')
     await world.startClients()
   })
   await world.smoothStep('Upgrade one machine with npm', async () => {
@@ -133,24 +115,22 @@ export async function moveFromNpm(world: World): Promise<void> {
   })
 }
 
-function runbook(heading: string): readonly string[] {
-  return earlierCommandsOf(commitOfRelease(lastWithRunbooks), 'operate/installing.md', heading)
+/** `host` says whether MEMBERS has the names of the machines, or their addresses. */
+async function installWithoutTokens(world: World, host: 'name' | 'address'): Promise<void> {
+  await shareSecrets(world)
+  const members = world.members.map((machine) => `${machine.name}=${machine[host]}:4000`)
+  const settings = `PEER_SECRET_FILE=/root/peer.secret ${usualSettings} MEMBERS=${members.join()}`
+  for (const machine of world.members)
+    await machine.sh(`raft-sidecar-install orders NODE_ID=${machine.name} ${settings}`)
 }
 
-/** The runbooks need a login as root, and hosts with the names of their nodes. They get both only meanwhile. */
-async function installEarlier(world: World, commands: string): Promise<void> {
-  const permitRoot = (value: string) =>
-    world.each(`sed -i 's/^PermitRootLogin .*/PermitRootLogin ${value}/' ${sshdSettings} && systemctl restart ssh`)
-  await world.step('Install release 0.9', async () => {
-    await world.paste('mkdir earlier')
-    await world.giveOperator(await debOf(lastWithRunbooks), earlierDeb)
+async function installPrevious(world: World, runInstaller: () => Promise<void>): Promise<void> {
+  await world.step('Install the previous release', async () => {
+    await world.giveOperator(await debOf(previousRelease), previousDeb)
     await world.boot()
-    await permitRoot('yes')
-    for (const machine of world.members) await machine.sh(`hostname ${machine.name}`)
+    await world.installDeb(world.members, `${world.operator.directory}/${previousDeb}`)
     await world.startApplications()
-    await world.paste(`cd earlier\n${commands}`)
-    await permitRoot('no')
-    await world.each('hostname --file /etc/hostname')
+    await runInstaller()
     await world.startClients()
   })
 }
@@ -163,7 +143,6 @@ function configurationOf(world: World): Promise<readonly string[]> {
 
 async function upgrade(world: World, configuration: readonly string[]): Promise<void> {
   await world.follow('Upgrade')
-  await untilVersion(world, newestVersion)
   // A cluster without APP_SECRET gets one, and nothing else changes.
   const hadSecret = configuration.some((text) => text.includes('orders.app-secret'))
   const withoutNew = (text: string) => (hadSecret ? text : text.replace(/\n.* orders\.app-secret/, ''))
@@ -172,12 +151,4 @@ async function upgrade(world: World, configuration: readonly string[]): Promise<
   for (const variables of await world.each('systemctl show -P Environment raft-sidecar-backup@orders'))
     assert.equal(variables, 'WITH_LOG=')
   await world.hasNothingToDo()
-}
-
-async function untilVersion({ members }: World, wanted: number): Promise<void> {
-  for (const { name, address } of members)
-    await until(`${name} to have cluster version ${wanted}`, async () => {
-      const { clusterVersion } = (await (await fetch(`http://${address}:4002/v1/status`)).json()) as Status
-      return clusterVersion === wanted
-    })
 }

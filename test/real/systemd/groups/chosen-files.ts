@@ -1,10 +1,11 @@
 // `cluster restore --backup DIR` sends only the files that it needs, and its repeat only finishes. The command and the
-// agent may each be from release 0.10.
+// agent may each be from the previous release.
 
 import assert from 'node:assert/strict'
 import { statSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
+import { previousRelease } from '../../../../scripts/release/list.ts'
 import { listBackups } from '../../../../src/server/recovery/backups/listing.ts'
 import { nodeDisk } from '../../../../src/server/storage/disk/node-disk.ts'
 import { deb, debOf, npmPackageOf } from '../machines/releases.ts'
@@ -14,8 +15,6 @@ import { clusterIdOf } from './history.ts'
 const backups = '/var/lib/raft-sidecar-backups/orders'
 const backUp = 'systemctl start raft-sidecar-backup@orders'
 const saveLog = 'systemctl start raft-sidecar-backup-log@orders'
-/** The first release with an agent. */
-const firstAgent = '0.10.0'
 
 /** The bytes of each file of `--backup` that have passed through the operator's `ssh`. */
 async function sentBy(world: World, words: string): Promise<Readonly<Record<string, number>>> {
@@ -31,7 +30,7 @@ async function sentBy(world: World, words: string): Promise<Readonly<Record<stri
 }
 
 /** One node. Its directory of backups is copied to the operator as `copies`. */
-export async function checkChosenFiles(world: World, agent: 'present' | '0.10'): Promise<void> {
+export async function checkChosenFiles(world: World, agent: 'present' | 'previous'): Promise<void> {
   const [n1] = world.machines
   const balance = () => n1.sh('raft-sidecar status --wait 2m >/dev/null && raft-sidecar get balance')
   const fetchCopies = async () => {
@@ -43,9 +42,9 @@ export async function checkChosenFiles(world: World, agent: 'present' | '0.10'):
     await n1.sh(`raft-sidecar set balance ${value} && systemctl reset-failed && ${backUp}`)
     await fetchCopies()
   }
-  const onlyFinishes = async (run: () => Promise<string>, said = /NOT gone back.*--again/) => {
+  const onlyFinishes = async (run: () => Promise<string>) => {
     const before = [await clusterIdOf(world), await balance()]
-    assert.match(await run(), said)
+    assert.match(await run(), /NOT gone back.*--again/)
     assert.deepEqual([await clusterIdOf(world), await balance()], before)
   }
   const restore = (words = '') => world.cluster(`restore --backup copies ${words}`)
@@ -53,7 +52,7 @@ export async function checkChosenFiles(world: World, agent: 'present' | '0.10'):
     JSON.parse(await n1.sh(`raft-sidecar set balance ${value} >/dev/null && raft-sidecar status --json`)).commitIndex
   let [early, middle] = [0, 0]
   await world.step('Install, and take many backups', async () => {
-    if (agent === '0.10') await world.giveOperator(await debOf(firstAgent), deb)
+    if (agent === 'previous') await world.giveOperator(await debOf(previousRelease), deb)
     world.useOnly(n1)
     await world.boot()
     await world.follow('Install')
@@ -100,13 +99,13 @@ export async function checkChosenFiles(world: World, agent: 'present' | '0.10'):
     assert.ok(names.filter((name) => name.endsWith('.snapshot')).length <= 2, names.join())
     assert.equal(await balance(), '44')
   })
-  if (agent === '0.10') return
+  if (agent === 'previous') return
   await world.step("The two releases of the command recognise each other's restores", async () => {
-    await world.giveOperator(await npmPackageOf(firstAgent), 'earlier.tgz')
+    await world.giveOperator(await npmPackageOf(previousRelease), 'earlier.tgz')
     await world.paste('tar -xf earlier.tgz')
     const earlier = (words: string) =>
       world.paste(`/opt/tools/node package/dist/main.js cluster restore --yes --backup copies ${words}`)
-    await onlyFinishes(() => earlier(`--until ${middle} --listener-at 0`), /NOT go back again/)
+    await onlyFinishes(() => earlier(`--until ${middle} --listener-at 0`))
     assert.match(await earlier(`--until ${early}`), /^Keeps /m)
     assert.equal(await balance(), '43')
     await onlyFinishes(() => restore(`--until ${early}`))

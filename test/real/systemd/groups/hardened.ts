@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { until } from '../../../../scripts/harness/until.ts'
+import { previousRelease } from '../../../../scripts/release/list.ts'
 import type { Machine } from '../machines/machine.ts'
 import { deb, debOf } from '../machines/releases.ts'
 import { sshdSettings } from '../machines/site.ts'
@@ -67,7 +68,7 @@ async function checkScripts(world: World, { type, follow }: Tutorial): Promise<v
 }
 
 async function checkSudoLogs(world: World, { type }: Tutorial): Promise<void> {
-  const [n1, n2, n3] = world.machines
+  const [n1, , n3] = world.machines
   const secrets = await secretsOn(n1)
   const logged = async () => (await Promise.all(world.members.map((each) => loggedSecrets(each, secrets)))).flat()
   const emptyLogs = () => Promise.all(world.members.map(emptySudoLogs))
@@ -114,18 +115,11 @@ async function checkSudoLogs(world: World, { type }: Tutorial): Promise<void> {
     await sendsNoSecret('s/^settings:$/&\\n  LOG_LEVEL: debug/', world.members)
     await world.each('grep -x LOG_LEVEL=debug /etc/raft-sidecar/orders.env')
   })
-  await world.step('A rollback of one machine to release 0.11 warns, and only its log gets secrets', async () => {
-    await world.giveOperator(await debOf('0.11.0'), 'earlier.deb')
-    await emptyLogs()
-    const output = await apply('s|n3: {|& package: /root/work/earlier.deb,|')
-    assert.match(output, /^Warning for n3: sudo LOGS/m)
-    assert.deepEqual(await loggedSecrets(n3, secrets), secrets)
-    for (const machine of [n1, n2]) assert.deepEqual(await loggedSecrets(machine, secrets), [])
-    assert.deepEqual(await secretsOn(n3), secrets)
+  await world.step('Neither a rollback of one machine nor its upgrade adds a secret', async () => {
+    await world.giveOperator(await debOf(previousRelease), 'earlier.deb')
+    await sendsNoSecret('s|n3: {|& package: /root/work/earlier.deb,|', [n3])
+    await sendsNoSecret('s| package: /root[^,]*,||', [n3])
   })
-  await world.step('An upgrade from release 0.11 adds no secret', () =>
-    sendsNoSecret('s| package: /root[^,]*,||', [n3]),
-  )
   await world.step('The dry run warns, and names a line of sudoers that exempts the user', async () => {
     const warning = await dryRun()
     const line = /sudo LOGS .* last line of sudoers:\n +(.+)/.exec(warning)?.[1] ?? assert.fail(warning)

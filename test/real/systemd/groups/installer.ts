@@ -79,7 +79,7 @@ export async function checkInstallerSecrets(world: World): Promise<void> {
       'APP_SECRET\nTLS_CA\nTLS_CERT\nTLS_KEY',
     )
   })
-  await world.smoothStep('The drop-in of release 0.6', () => checkEarlierDropIn(n2, n1, world.protection))
+  await world.smoothStep('The drop-in that release 0.6 has left', () => checkEarlierDropIn(n2, n1, world.protection))
   await world.smoothStep('Wrong settings change nothing', () =>
     world.unchanged(async () => {
       for (const name of ['LOG_LEVEL', 'LOG_LEVLE'])
@@ -103,7 +103,7 @@ export async function checkInstallerGoesBack(world: World): Promise<void> {
   const [n1, n2, n3] = world.machines
   const safeOrder = stepsOf('Restore or recover with the installer')
   const newName = () => `old-${new Date().toISOString().replace(/[-:]|\.\d+/g, '')}`
-  /** In the order of release 0.9, without a hold. */
+  /** Without a hold, and with the source first. */
   async function restoreAs(old: string, { time }: Moment): Promise<void> {
     await world.each('systemctl stop raft-sidecar@orders')
     await n1.sh(`${installer} orders --restore --until ${time} --keep-as ${old}`)

@@ -6,7 +6,7 @@ import { version } from '../../../../src/common/package.ts'
 import { checkClosed } from '../machines/access.ts'
 import { deb, debOf } from '../machines/releases.ts'
 import type { World } from '../world.ts'
-import { checkRemoved, checkUndisturbed, nextRelease } from './packages.ts'
+import { checkRemoved, checkUndisturbed, relabelDeb } from './packages.ts'
 
 export async function checkInstall(world: World): Promise<void> {
   const [n1, , n3] = world.machines
@@ -126,7 +126,7 @@ export async function checkUpgrade(world: World): Promise<void> {
     for (const { address } of world.members)
       assert.ok((await (await fetch(`http://${address}:4002/metrics`)).text()).includes(`version="${release}"`))
   }
-  await world.paste(nextRelease)
+  await world.paste(relabelDeb('next', '99.0.0'))
   await world.giveOperator(await debOf(previousRelease), deb)
   await world.install()
   await world.smoothStep('Upgrade from the previous release', async () => {

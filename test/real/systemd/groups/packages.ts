@@ -9,15 +9,17 @@ import { commandsOf } from '../manual.ts'
 import type { World } from '../world.ts'
 import { runAnsibleTask } from './installer.ts'
 
-/** Makes a deb that differs from the installed one in its version, its dashboard, and the names of its bundles. */
-export const nextRelease = `dpkg-deb --raw-extract ${deb} next &&
-  sed -i 's/^Version: .*/Version: 99.0.0/' next/DEBIAN/control &&
-  (cd next/usr/lib/raft-sidecar && sed -i 's/"version": ".*"/"version": "99.0.0"/' package.json &&
-    echo '<!-- next -->' >>dist/dashboard.html && cd dist &&
-    sed -i -E 's#"\\./([a-z-]+-[A-Z0-9]{8}\\.js)"#"./next-\\1"#g' *.js &&
-    for file in *-*.js; do mv $file next-$file; done) &&
-  (cd next && find usr -type f -exec md5sum {} + >DEBIAN/md5sums) &&
-  dpkg-deb -Zgzip -z1 --build next next.deb`
+/** Makes NAME.deb, which differs from the installed deb in its version, its dashboard, and the names of its bundles. */
+export function relabelDeb(name: string, release: string): string {
+  return `dpkg-deb --raw-extract ${deb} ${name} &&
+  sed -i 's/^Version: .*/Version: ${release}/' ${name}/DEBIAN/control &&
+  (cd ${name}/usr/lib/raft-sidecar && sed -i 's/"version": ".*"/"version": "${release}"/' package.json &&
+    echo '<!-- ${name} -->' >>dist/dashboard.html && cd dist &&
+    sed -i -E 's#"\\./([a-z-]+-[A-Z0-9]{8}\\.js)"#"./${name}-\\1"#g' *.js &&
+    for file in *-*.js; do mv $file ${name}-$file; done) &&
+  (cd ${name} && find usr -type f -exec md5sum {} + >DEBIAN/md5sums) &&
+  dpkg-deb -Zgzip -z1 --build ${name} ${name}.deb`
+}
 
 /** Installs the Node.js and the npm of the test's own machine. */
 export async function addNpm(machine: Machine, prefix: string): Promise<void> {

@@ -58,10 +58,10 @@ export async function checkRedirects(world: World): Promise<void> {
       const variables = (await n1.sh('cat /proc/$(systemctl show -P MainPID application@news)/environ')).split('\0')
       for (const variable of own) assert.ok(variables.includes(variable), variable)
     }
-    // This is the unit of release 0.10, to which its user has added the variables.
+    // This unit starts the program without a shell, and its user has added the variables.
     await n1.sh(`rm -r /etc/systemd/system/application@news.service.d /etc/raft-sidecar/news.application-variables
       sed -i -e '/^ExecStart=/{N;s#.*#ExecStart=/usr/local/bin/%i#}' ${unit}
-      sed 's#^Environment=.*#Environment=${own.join(' ')}#' ${unit} >/etc/systemd/system/application@news.service`)
+      sed '/^EnvironmentFile=/i Environment=${own.join(' ')}' ${unit} >/etc/systemd/system/application@news.service`)
     for (const name of ['pages', 'news']) await world.each(`raft-sidecar status --instance ${name} --wait`)
     await n1.sh('raft-sidecar-install --upgrade && grep 5001 /etc/raft-sidecar/news.application-variables')
     await checkKept()

@@ -44,7 +44,7 @@ export class ProtectionWatch {
 export async function checkEarlierDropIn(machine: Machine, other: Machine, watch: ProtectionWatch): Promise<void> {
   const dropIn = '/etc/systemd/system/raft-sidecar@orders.service.d/credentials.conf'
   const status = () => other.sh('raft-sidecar status --instance orders --json || true')
-  await machine.sh(`sed -i 's#%t/credentials/%n#%d#' ${dropIn} && grep -q =%d/ ${dropIn}`)
+  await machine.sh(`for name in TLS_CERT TLS_KEY TLS_CA; do echo Environment=$name=%d/$name >>${dropIn}; done`)
   await machine.sh("sed -i 's/^PEER_INSECURE=.*/PEER_INSECURE=true/' /etc/raft-sidecar/orders.env")
   await machine.sh('raft-sidecar-install --upgrade')
   await until('the watch to notice the open node', () => watch.take().includes(machine.name))

@@ -1,4 +1,4 @@
-// The packages that the test installs. Those of earlier releases are kept beside the image, by their commit.
+// The packages that the test installs. Those of the previous release are kept beside the image, by their commit.
 
 import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
