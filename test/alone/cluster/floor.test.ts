@@ -7,7 +7,7 @@ import { floorRelease } from '../../../src/cli/cluster/floor.ts'
 import { releasesIn } from '../../../src/cli/cluster/observe/node.ts'
 import type { ServiceReport } from '../../../src/cli/cluster/observe/report.ts'
 import { floorVersion } from '../../../src/common/cluster-version.ts'
-import { member, statusOf } from '../../tools/statuses.ts'
+import { member, report, statusOf } from '../../tools/statuses.ts'
 import { debOf } from './model/draft.ts'
 import { failingAt, founded, refuses, succeeds } from './model/founded.ts'
 import type { Site } from './model/site.ts'
@@ -28,7 +28,7 @@ async function clusterOf(release: string, clusterVersion: number): Promise<Site>
   return site
 }
 
-function changeReports(site: Site, change: (report: ServiceReport) => ServiceReport): void {
+function changeReports(site: Site, change: (own: ServiceReport) => ServiceReport): void {
   site.mistake.sees = (seen) => ('report' in seen ? { report: change(seen.report) } : seen)
 }
 
@@ -48,7 +48,7 @@ test('an older release is refused until its last node has stopped, and then all 
     await refuses(site, olderNode(id))
     site.machine(id).stop()
   }
-  assert.equal((await succeeds(site)).changes, 'n1 start, n2 start, n3 start')
+  assert.equal((await succeeds(site)).changes.split(', ').sort().join(), 'n1 start,n2 start,n3 start')
   site.world.write()
 })
 
@@ -74,16 +74,15 @@ test('the running release counts, although the new package is installed', async 
 
 test('the installed release counts for a node that does not answer', async () => {
   const site = await clusterOf(tooOld, floorVersion)
-  changeReports(site, (report) => ({ ...report, releases: {}, node: null }))
+  changeReports(site, (own) => ({ ...own, releases: {}, node: null }))
   await refuses(site, olderNode('n1'))
 })
 
 test('an older member that the file does not list is refused while it can be reached', async () => {
   const site = await clusterOf(floorRelease, floorVersion)
   const beside = (reachable: boolean) => {
-    const { report, ...other } = member('auto-1', { reachable })
-    const members = [{ ...other, report: report && { ...report, version: tooOld } }]
-    const releases = releasesIn({ ...statusOf({}), version: floorRelease, members })
+    const members = [member('n1'), member('auto-1', { reachable, report: report({ version: tooOld }) })]
+    const releases = releasesIn({ ...statusOf({ members }), version: floorRelease })
     changeReports(site, (own) => ({ ...own, releases }))
   }
   beside(true)

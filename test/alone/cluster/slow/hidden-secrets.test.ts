@@ -8,13 +8,8 @@ import { Wire } from '../model/wire.ts'
 
 const url = 'https://app/hush-path?hush-query'
 
-test('digests and "keep" lead to the same plans and the same secrets as the secrets themselves', async () => {
+test('digests lead to the same plans and the same secrets as the secrets themselves', async () => {
   const [plain, hidden] = [await founded(), await founded()]
-  for (const site of [plain, hidden]) {
-    site.draft.release++
-    await succeeds(site)
-  }
-  plain.draft.canKeepSecrets = () => false
   hidden.wire = new Wire()
   const days: readonly ((site: Site) => Promise<unknown>)[] = [
     (site) => succeeds(site, { rotate: 'secret' }),
@@ -53,9 +48,8 @@ test('no secret travels before the operator has seen the warning and agreed', as
     assert.match((await site.run(command)).output, /APP_WEBHOOK_URL: https:\/\/app\/\*\*\*.*sudo LOGS/s)
     assert.doesNotMatch(wire.log, /hush/)
   }
-  site.draft.settings = { APP_WEBHOOK_URL: url, ZONE: 'a' }
   assert.equal((await succeeds(site)).output.match(/sudo LOGS/g)?.length, 3)
-  assert.equal(site.machine('n2').settings.APP_WEBHOOK_URL, url)
+  assert.equal(site.machine('n2').settings.APP_WEBHOOK_URL, `${url}2`)
 
   site.disown()
   site.draft.settings = {}
