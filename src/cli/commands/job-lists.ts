@@ -242,7 +242,7 @@ export async function cancel(
     const answer = await queue.cancelAll(filter)
     return printed(answer, `Cancelled ${plural(answer.count, 'job')} of ${name}${skippedJobsText(answer)}`)
   }
-  const keptIds = state === 'done' && !hasFilterBesidesState(options) ? ((await queue.info(call)).keptIds ?? 0) : 0
+  const keptIds = state === 'done' && !hasFilterBesidesState(options) ? (await queue.info(call)).keptIds : 0
   const answer = await queue.removeAll(filter)
   const left = skippedJobsText(answer, state === 'cancelled' ? keptForRetry : undefined)
   const jobs = plural(answer.count, `${state} job`)

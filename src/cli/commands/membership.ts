@@ -97,7 +97,7 @@ export async function voterLimit(client: Client, limit: number | undefined, opti
     return { json: changed, text: [options.dryRun ? unchanged : done, toleranceOf(changed)].join('\n') }
   }
   if (options.dryRun) throw usageError('--dry-run needs a number, as in `raft-sidecar voters 7 --dry-run`')
-  const { members, maxVoters = null } = await client.status()
+  const { members, maxVoters } = await client.status()
   const voting = members.filter(({ role }) => role === 'voter')
   const spare = members.filter(({ role, reachable }) => role === 'standby' && reachable)
   const rule =
@@ -157,7 +157,7 @@ function toleranceOf({ tolerance: { before, during, after } }: MembershipRespons
 }
 
 /** The answer does not say which of the members that stand by are fit to vote. */
-function mayChooseAgain({ members, maxVoters = null }: MembershipResponse): boolean {
+function mayChooseAgain({ members, maxVoters }: MembershipResponse): boolean {
   const count = (wanted: Member['role']) => members.filter(({ role }) => role === wanted).length
   const [voting, spare] = [count('voter'), count('standby')]
   if (maxVoters === null || voting + spare < 3) return false

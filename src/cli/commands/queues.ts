@@ -41,7 +41,7 @@ export async function* listQueues(client: Client, { timeout }: TimeoutOption): A
     DELAYED: (queue) => queue.delayed,
     RUNNING: (queue) => queue.running,
     // Scripts that count columns keep working for as long as no job has children.
-    ...(queues.some(({ blocked }) => blocked) && { BLOCKED: (queue: QueueResponse) => queue.blocked ?? 0 }),
+    ...(queues.some(({ blocked }) => blocked) && { BLOCKED: (queue: QueueResponse) => queue.blocked }),
     FAILED: (queue) => queue.failed,
     DONE: (queue) => queue.done,
     OLDEST: oldestOf,
@@ -103,11 +103,11 @@ export function isEmpty(queue: QueueResponse): boolean {
 }
 
 function jobCounts(queue: QueueResponse): string {
-  return shownStates.map((state) => `${queue[state] ?? 0} ${state}`).join(', ')
+  return shownStates.map((state) => `${queue[state]} ${state}`).join(', ')
 }
 
 function memoryOf({ bytes }: QueueResponse): string | null {
-  const parts = Object.entries(bytes ?? {}).filter(([, taken]) => taken > 0)
+  const parts = Object.entries(bytes).filter(([, taken]) => taken > 0)
   return (
     parts.map(([kind, taken]) => `${roundedSize(taken)} ${kind.replace(/[A-Z]/, ' $&').toLowerCase()}`).join(', ') ||
     null

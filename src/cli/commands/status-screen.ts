@@ -39,7 +39,7 @@ type Queue = NonNullable<Status['store']>['queues'][number]
  * that do not fit are only counted.
  */
 export function statusScreen(status: Status, nowMs: number): string {
-  const queues = status.store?.queues ?? []
+  const queues = status.store.queues
   const problems = joinEqualProblems(status)
   const worstLines = problems[0] === undefined ? 0 : problemLines(problems[0], nowMs).length
   const instances = instanceFacts(status)
@@ -111,7 +111,7 @@ export function whyScreen(status: Status, nowMs: number, evidence: readonly stri
     ['Waiting', plural(status.pendingProposals, 'proposal')],
   ]
   const found = problems.length > 0 ? problems : ['', status.diagnosis]
-  const table = queueLines(status.store?.queues ?? [], maxQueues.why)
+  const table = queueLines(status.store.queues, maxQueues.why)
   return text([
     headline(status),
     ...found,
@@ -147,7 +147,7 @@ function headline(status: Status): string {
   const areAllStuck = status.members.length > 1 && status.members.every(({ report }) => report?.listener?.isStuck)
   if (outage === 'delivered')
     return `Calls to cluster ${cluster} with wait=delivered fail on ${areAllStuck ? 'every node' : id}.`
-  if (store?.isBeyondReserve) return `Cluster ${cluster} accepts no new keys or jobs, and no outcomes that need room.`
+  if (store.isBeyondReserve) return `Cluster ${cluster} accepts no new keys or jobs, and no outcomes that need room.`
   const isFull = problems.some(({ name }) => name === 'store-full')
   return isFull ? `Cluster ${cluster} accepts no new keys or jobs.` : `Cluster ${cluster} accepts writes.`
 }
@@ -301,7 +301,7 @@ function nodeFacts(status: Status): Facts {
   // `status.role` is `learner` for every node without a vote. The member list has the exact role, such as `standby`.
   const own = role === 'learner' ? status.members.find(({ self }) => self)?.role : undefined
   const led = leader === null ? 'none' : `${leader.id}${leader.appUrl === null ? '' : `, ${leader.appUrl}`}`
-  const equalIndex = status.store?.comparison?.equalIndex ?? null
+  const equalIndex = status.store.comparison.equalIndex
   const equal = equalIndex === null ? '' : `, stores last found equal at entry ${equalIndex}`
   return [
     ['Cluster', `${cluster}, version ${clusterVersion}${equal}`],
@@ -336,7 +336,6 @@ function instanceFacts(status: Status): Facts {
 }
 
 function storeFacts({ store }: Status): Facts {
-  if (store === undefined) return []
   const { keys, sizeBytes, maxBytes, schedules, sessions, locks } = store
   const used = roundedSize(sizeBytes) + (maxBytes === null ? '' : ` of ${roundedSize(maxBytes)}`)
   const data = ['Data', `${used}, ${plural(keys, 'key')}, ${plural(schedules.count, 'schedule')}`]
@@ -349,7 +348,7 @@ function storeFacts({ store }: Status): Facts {
  * reported.
  */
 function backupFacts({ store }: Status): Facts {
-  const { newest = null, lastFailure = null, failing = [] } = store?.backups ?? {}
+  const { newest, lastFailure, failing } = store.backups
   const ago = ({ ageMs, member }: { readonly ageMs: number; readonly member: string }) =>
     `${shortDuration(ageMs)} ago on ${member}`
   const good = newest && `${ago(newest)}, ${roundedSize(newest.sizeBytes)}${newest.isComplete ? '' : ', incomplete'}`
@@ -365,8 +364,8 @@ function backupFacts({ store }: Status): Facts {
 
 /** Returns the status row that says how far back a restore can go. Empty without regular backups. */
 function restoreFacts({ id, store }: Status): Facts {
-  const { earliestRestore: earliest, maxAgeMs = null } = store?.backups ?? {}
-  if (earliest === undefined || maxAgeMs === null) return []
+  const { earliestRestore: earliest, maxAgeMs } = store.backups
+  if (maxAgeMs === null) return []
   if (earliest === null) return [['Restore', 'only to a backup, until the next regular one is taken']]
   return [
     [
@@ -381,10 +380,10 @@ function restoreFacts({ id, store }: Status): Facts {
  * copies.
  */
 function copyFacts({ store, members }: Status): Facts {
-  const copies = store?.backups?.copies ?? null
+  const { copies, failing } = store.backups
   if (copies === null) return []
   const lacking = members.map(({ id }) => id).filter((id) => !copies.some(({ member }) => member === id))
-  const failed = store?.backups?.failing.find(({ isCopy }) => isCopy)
+  const failed = failing.find(({ isCopy }) => isCopy)
   if (failed !== undefined) return [['Copies', `the last copy of ${failed.member} has failed`]]
   if (lacking.length === 0) return [['Copies', 'every machine copies its backups elsewhere']]
   if (lacking.length === members.length) return [['Copies', 'no machine reports that it copies its backups elsewhere']]
@@ -393,17 +392,17 @@ function copyFacts({ store, members }: Status): Facts {
 
 /** The largest parts of the store. */
 function roomFacts({ store }: Status): Facts {
-  const ofQueues = (store?.queues ?? []).flatMap(({ name, keptIds, bytes }) =>
-    Object.entries(bytes ?? {}).map(([kind, taken]) => {
+  const ofQueues = store.queues.flatMap(({ name, keptIds, bytes }) =>
+    Object.entries(bytes).map(([kind, taken]) => {
       const kept = {
-        keptIds: plural(keptIds ?? 0, 'kept id'),
+        keptIds: plural(keptIds, 'kept id'),
         keptData: 'kept data',
         groupStarts: 'starts of groups',
       }[kind]
       return [`${kept ?? `${kind} jobs`} of ${name}`, taken] as const
     }),
   )
-  return [...Object.entries(store?.bytes ?? {}), ...ofQueues]
+  return [...Object.entries(store.bytes), ...ofQueues]
     .filter(([, taken]) => taken > 0)
     .sort(([, a], [, b]) => b - a)
     .slice(0, maxParts)

@@ -29,7 +29,7 @@ export type { TransactionResponse } from '../../server/api/store/transactions.ts
 
 export type ShownStatus = StatusResponse
 export type ShownMember = ShownStatus['members'][number]
-export type ShownStore = NonNullable<ShownStatus['store']>
+export type ShownStore = ShownStatus['store']
 export type ShownQueue = ShownStore['queues'][number]
 export type ShownJob = JobResponse
 export type ShownJobState = ShownJob['state']

@@ -30,7 +30,7 @@ export function statusQueryOf({ queues }: Query): Query {
 export function Overview({ status, query }: { readonly status: ShownStatus; readonly query: Query }) {
   const { problems, store } = status
   const outage = outageWords(status)
-  const selected = store?.selected
+  const { selected } = store
   const { seesJobs } = useAccess()
   const isWithoutJobs = selected?.queues === 0 && !query.queues
   return (
@@ -64,7 +64,7 @@ export function Overview({ status, query }: { readonly status: ShownStatus; read
           ])}
         />
       )}
-      <Queues queues={store?.queues ?? []} total={selected?.queues ?? 0} search={query.queues} />
+      <Queues queues={store.queues} total={selected?.queues ?? 0} search={query.queues} />
       <Members status={status} showsAll={false} />
     </>
   )
@@ -93,7 +93,7 @@ function Queues({ queues, total, search }: QueuesProps) {
     name: capital(state),
     kind: 'number',
     cell: (queue) => (
-      <Count value={queue[state] ?? 0} tone={state} link={seesJobs ? jobsLink(queue.name, { state }) : undefined} />
+      <Count value={queue[state]} tone={state} link={seesJobs ? jobsLink(queue.name, { state }) : undefined} />
     ),
   })
   const chartOf = ({ name }: ShownQueue) => {
@@ -132,7 +132,7 @@ function Queues({ queues, total, search }: QueuesProps) {
             !seesJobs && {
               name: 'Memory',
               kind: 'number minor',
-              cell: ({ bytes }) => roundedSize(sum(Object.values(bytes ?? {}))),
+              cell: ({ bytes }) => roundedSize(sum(Object.values(bytes))),
             },
           ]}
         />

@@ -35,11 +35,9 @@ export function Cluster({ status, query }: { readonly status: ShownStatus; reado
         <Card title="This node">
           <Facts facts={nodeFacts(status)} />
         </Card>
-        {store && (
-          <Card title="Store">
-            <Facts facts={storeFacts(store)} />
-          </Card>
-        )}
+        <Card title="Store">
+          <Facts facts={storeFacts(store)} />
+        </Card>
       </div>
       <ActivityPage />
       {seesJobs && <AuditPage query={query} />}
@@ -78,9 +76,9 @@ function storeFacts(store: ShownStore): readonly Fact[] {
     groupStarts: 'starts of groups',
   }
   const ofQueues = store.queues.flatMap(({ name, bytes }) =>
-    Object.entries(bytes ?? {}).map(([kind, taken]) => [`${names[kind] ?? `${kind} jobs`} of ${name}`, taken] as const),
+    Object.entries(bytes).map(([kind, taken]) => [`${names[kind] ?? `${kind} jobs`} of ${name}`, taken] as const),
   )
-  const largest = [...Object.entries(store.bytes ?? {}), ...ofQueues]
+  const largest = [...Object.entries(store.bytes), ...ofQueues]
     .filter(([, taken]) => taken > 0)
     .sort(([, a], [, b]) => b - a)
   return [
@@ -94,11 +92,11 @@ function storeFacts(store: ShownStore): readonly Fact[] {
       count(schedules.count) + (schedules.overdue === null ? '' : ` (${count(schedules.overdue.count)} overdue)`),
     ],
     ['Newest backup', backups && backupOf(backups.newest)],
-    ['Restore', backups?.newest && restoreOf(backups.earliestRestore)],
-    ['Backups copied elsewhere', backups?.copies && copiesOf(backups.copies)],
+    ['Restore', backups.newest && restoreOf(backups.earliestRestore)],
+    ['Backups copied elsewhere', backups.copies && copiesOf(backups.copies)],
     [
-      backups?.lastFailure?.isCopy ? 'Last failed copy' : 'Last failed backup',
-      backups?.lastFailure && `${measuredDuration(backups.lastFailure.ageMs)} ago, on ${backups.lastFailure.member}`,
+      backups.lastFailure?.isCopy ? 'Last failed copy' : 'Last failed backup',
+      backups.lastFailure && `${measuredDuration(backups.lastFailure.ageMs)} ago, on ${backups.lastFailure.member}`,
     ],
     ['Stores of the members', comparison && comparisonOf(comparison)],
   ]

@@ -33,7 +33,7 @@ export function Summary({ queue, workers, range }: SummaryProps) {
           <Workers queue={queue} workers={workers} />
         </div>
         <div>
-          <Memory bytes={queue.bytes ?? {}} />
+          <Memory bytes={queue.bytes} />
           <Card title="Settings">
             <Facts facts={settings} />
           </Card>
