@@ -51,7 +51,7 @@ n1      leader       1h      nothing     12 GiB     ok    0.4.0    24.11.1
 n2      follower     1h      40 entries  FULL       none  0.4.0    -
 n3      UNREACHABLE  4m 12s  -           -          -     -        -
 
-Cluster      orders, version 5
+Cluster      orders, version 14
 Node         n1, leader, up 1h 2m, release 0.1.0
 Leader       n1, http://10.0.0.1:8080 (term 3)
 Log          1 to 42, committed through 41
