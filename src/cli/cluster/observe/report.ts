@@ -12,7 +12,7 @@ export interface ServiceReport {
   readonly version: number
   /** Null without the deb. */
   readonly installed: DebFacts | null
-  /** The release of the running node, and of each member that it reaches. The previous release's agent leaves it out. */
+  /** The releases of the running node and of the members that it reaches. The previous release's agent lacks this. */
   readonly releases?: Readonly<Record<string, string>>
   /** `by-hand`: the command has never managed this service. `unfinished`: its last set-up was interrupted. */
   readonly setUp: 'none' | 'by-hand' | 'unfinished' | 'done'
@@ -56,7 +56,7 @@ export interface ServiceReport {
   readonly node: RunningNode | null
   /** The node's worst problem, or why it does not answer or its files cannot be read. */
   readonly diagnosis: string
-  /** All problems of the running node, the worst first. `member` is set if a problem is only about that other member. */
+  /** All problems of the running node, the worst first. `member` is set if one is only about that other member. */
   readonly problems: readonly { readonly name: string; readonly text: string; readonly member?: string }[]
   /** The members whose port for peers accepts a connection from this machine. Empty unless the command asks. */
   readonly listening: readonly string[]

@@ -70,7 +70,7 @@ export async function adoptWithoutTokens(world: World): Promise<void> {
   })
 }
 
-/** An open installation of the previous release moves from npm to the deb, and is then closed, with the installer alone. */
+/** With the installer alone, an open cluster of the previous release moves from npm to the deb, and is then closed. */
 export async function moveFromNpm(world: World): Promise<void> {
   const [n1, n2, n3] = world.machines
   const unit = '/etc/systemd/system/application@.service'
