@@ -11,7 +11,7 @@ import { promisify } from 'node:util'
 import { compiledDirectory, project } from '../build/compile.ts'
 import { previousRelease, type ReleaseName, releases } from '../release/list.ts'
 
-export { previousRelease, versionOfRelease } from '../release/list.ts'
+export { previousRelease } from '../release/list.ts'
 
 const run = promisify(execFile)
 
