@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
-import { clusterVersions, newestVersion, since } from '../../../../src/common/cluster-version.ts'
+import { clusterVersions, floorVersion, since } from '../../../../src/common/cluster-version.ts'
 import { commandDigest } from '../../../../src/server/storage/command-digest.ts'
 import { decodeStore } from '../../../../src/server/store/snapshot.ts'
 import { Store } from '../../../../src/server/store/store.ts'
@@ -13,7 +13,7 @@ import { digestOfStore } from '../../../../src/server/store/store-digest.ts'
 import { entry } from '../../../tools/entries.ts'
 import { linesOf, storeFrom, textOf } from '../../../tools/store/store-kit.ts'
 
-for (const version of clusterVersions.filter((each) => each >= since.tables && each < newestVersion)) {
+for (const version of clusterVersions.filter((each) => each >= since.tables && each <= floorVersion)) {
   const read = (name: string) =>
     readFileSync(new URL(`../fixtures/cluster-version-${version}/${name}.txt`, import.meta.url))
   const log = read('log').toString().split('\n').slice(0, -1)
@@ -43,10 +43,10 @@ for (const version of clusterVersions.filter((each) => each >= since.tables && e
   })
 }
 
-test('a store has the digest that release 0.9.0 computes, so that members agree during an upgrade', async () => {
+test('a store has the digest that the previous release computes, so that members agree during an upgrade', async () => {
   const store = await storeFrom(
-    readFileSync(new URL('../fixtures/cluster-version-13/store-800.txt', import.meta.url)),
+    readFileSync(new URL('../fixtures/cluster-version-14/store-800.txt', import.meta.url)),
     800,
   )
-  assert.equal(await digestOfStore(store.copy(), async () => {}), 2_515_478_529)
+  assert.equal(await digestOfStore(store.copy(), async () => {}), 1_189_381_002)
 })
