@@ -112,7 +112,14 @@ function read(path: string): string {
 
 function nextSteps(version: string): string {
   return `
-This command commits, tags and publishes nothing. Read "git diff", and commit:
+This command commits, tags and publishes nothing. The last row of scripts/release/list.ts is the previous release.
+Set floorVersion in src/common/cluster-version.ts to its clusterVersion, the newest version of that release.
+Record a cluster of that release, unless test/tools/recorded/clusters has one:
+
+  node --import tsx test/tools/recorded/record.ts
+  git add test/tools/recorded/clusters
+
+Read "git diff", and commit:
 
   git commit --all --message 'release: version ${version}'
 

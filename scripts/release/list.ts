@@ -1,5 +1,5 @@
-// The earlier releases that the tests build, oldest first. `npm run release` adds the last one when it prepares the
-// next, because a commit cannot contain its own hash.
+// The earlier releases, oldest first. Each has a recorded cluster in test/tools/recorded/, and the tests build the last
+// one. `npm run release` adds that one when it prepares the next, because a commit cannot contain its own hash.
 
 /** `clusterVersion` is the newest that the commit supports. A row without a version lies between two releases. */
 export const releases = [
@@ -21,11 +21,8 @@ export type ReleaseName = NonNullable<(typeof releases)[number]['version']>
 
 export const namedReleases = releases.filter((release) => release.version !== null)
 
-/** The oldest release from which a cluster can upgrade directly. */
-export const oldestRelease = releases[0].version
-
 /** The last release before this checkout. Its version stays in package.json until the next one is prepared. */
-export const previousRelease = namedReleases.at(-1)?.version ?? oldestRelease
+export const previousRelease = namedReleases.at(-1)?.version ?? releases[0].version
 
 /** The newest cluster version that each release supports. */
 export const versionOfRelease = Object.fromEntries(

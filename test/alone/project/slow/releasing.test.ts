@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { cp, readFile, symlink } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
@@ -59,6 +60,8 @@ test('`npm run release` prepares one release after another', async (t) => {
     const head = await sh('git rev-parse HEAD')
     const { stdout } = await release('v90.1.0', '--previous', first.slice(0, 8))
     assert.match(stdout, /git tag v90\.1\.0 && git tag src\/go\/v90\.1\.0\n.*npm publish \S+-90\.1\.0\.tgz/s)
+    assert.match(stdout, /Set floorVersion .* newest version of that release/)
+    assert.ok(existsSync(/node --import tsx (\S+record\.ts)/.exec(stdout)?.[1] ?? ''), stdout)
     assert.equal(await sh('git tag && git rev-parse HEAD'), head)
     const lock = JSON.parse(await read('package-lock.json'))
     const versions = [JSON.parse(await read('package.json')).version, lock.version, lock.packages[''].version]
