@@ -229,7 +229,6 @@ const exceptions = [
   { from: 'delivery', to: 'src/server/store/schedules.ts', names: ['dueOf'] },
   { from: 'cli', to: 'src/server/raft/configuration.ts', names: ['nodeName'] },
   { from: 'cli', to: 'src/server/raft/origin.ts', names: ['isOriginOf'] },
-  { from: 'cli', to: 'src/server/peers/handshake/handshake.ts', names: ['olderRelease'] },
   { from: 'founding', to: 'src/server/raft/configuration.ts', names: ['nodeName'] },
   { from: 'telemetry', to: 'src/server/raft/configuration.ts', names: ['nodeName'] },
 ]

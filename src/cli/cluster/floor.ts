@@ -1,8 +1,7 @@
 // Which clusters can be upgraded one node at a time. The planner and the installer both ask before they stop a node.
 
-import { floorVersion } from '../../common/cluster-version.ts'
+import { floorVersion, olderRelease } from '../../common/cluster-version.ts'
 import { isOlder } from '../../common/package.ts'
-import { olderRelease } from '../../server/peers/handshake/handshake.ts'
 
 /** The previous release. The nodes and the agents of earlier ones do not work with this one. */
 export const floorRelease = '0.12.0'

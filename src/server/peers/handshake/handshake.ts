@@ -1,6 +1,7 @@
 // How two members greet each other on a new connection. Each sends its identity and the end of its log. Either node may
 // refuse, with a code and a sentence.
 
+import { olderRelease } from '../../../common/cluster-version.ts'
 import { parseAddress } from '../../config/address.ts'
 import type { KnownConfigurations, Run, Standing } from '../../node/ports.ts'
 import { nodeName } from '../../raft/configuration.ts'
@@ -226,11 +227,6 @@ export function judgeHistory(
   const where = fork.index === null ? '' : ` at entry ${fork.index}`
   const sentence = `the histories of ${id} and ${to} have forked${where}: keep both data directories, and run \`raft-sidecar why\``
   return { code: forked, sentence, fork }
-}
-
-/** Says that a node is too old for a rolling upgrade, and what to do. */
-export function olderRelease(node: string): string {
-  return `${node} runs an older release, so stop all nodes, upgrade them, and start them`
 }
 
 /** Refuses a node that has no version in common with this one. */

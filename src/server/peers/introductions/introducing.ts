@@ -1,12 +1,12 @@
 // Sends introductions to other nodes, and answers theirs (introduction.ts).
 
+import { olderRelease } from '../../../common/cluster-version.ts'
 import { messageOf } from '../../base/errors.ts'
 import { type Address, formatAddress } from '../../config/address.ts'
 import type { Greeting } from '../handshake/greeting.ts'
 import {
   type Hello,
   judgeCluster,
-  olderRelease,
   type PeerRefusal,
   refuseName,
   refuseVersion,

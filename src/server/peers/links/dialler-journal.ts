@@ -1,7 +1,8 @@
 // Logs the connections that this node dials to one peer: one line for each change of state.
 
+import { olderRelease } from '../../../common/cluster-version.ts'
 import type { NodeId } from '../../raft/entry.ts'
-import { departedCode, olderRelease, tooNew } from '../handshake/handshake.ts'
+import { departedCode, tooNew } from '../handshake/handshake.ts'
 import type { PeerSettings } from '../settings.ts'
 import type { LinkChannel } from './channel.ts'
 import { apiCode, type LinkEnd } from './link.ts'
