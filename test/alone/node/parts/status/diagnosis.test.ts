@@ -2,10 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { floorVersion } from '../../../../../src/common/cluster-version.ts'
+import { floorVersion, olderRelease } from '../../../../../src/common/cluster-version.ts'
 import type { NodeStatus, OtherCluster } from '../../../../../src/server/node/contract.ts'
 import { Diagnosis, findProblems, type ReadyCheck, summarize } from '../../../../../src/server/node/status/diagnosis.ts'
-import { olderRelease } from '../../../../../src/server/peers/handshake/handshake.ts'
 import {
   application,
   disk,
