@@ -205,7 +205,7 @@ func (c *Client) WatchCommands(ctx context.Context, after int64, take func(Comma
 }
 
 // Barrier waits until the hooks or the listener of the first node have every acknowledged command. A read of their
-// state is then linearizable. A node before release 0.13 waits for its listener only in BarrierDelivered.
+// state is then linearizable. A node of the previous release waits for its listener only in BarrierDelivered.
 func (c *Client) Barrier(ctx context.Context) (index int64, _ error) {
 	answer, err := c.barrier(ctx, "")
 	return answer.Index, err

@@ -88,7 +88,7 @@ func (s *signatureCheck) check(hook string, header http.Header, content []byte) 
 	if hook == "snapshot" {
 		return s.useOnce(id, signedAt.Add(signatureTolerance))
 	}
-	// A node of release 0.12 retries a restore under the same id.
+	// A node of the previous release retries a restore under the same id.
 	if hook == "restore" {
 		return s.useOnce(id+"."+timestamp, signedAt.Add(signatureTolerance))
 	}

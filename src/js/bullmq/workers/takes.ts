@@ -42,8 +42,8 @@ export class ManualTakes {
   readonly #parts: Parts
   readonly #storeName: string
   /**
-   * The `lockDuration` that each take names. The cluster keeps a job from starting elsewhere for that time, after it has
-   * taken the job from a process that may still run it.
+   * The `lockDuration` that each take names. The cluster keeps a job from starting elsewhere for that time, after it
+   * has taken the job from a process that may still run it.
    */
   #lockMs = 0
   /** In the order of sending, each with its number. */

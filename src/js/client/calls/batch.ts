@@ -121,7 +121,7 @@ export function writeTogether(
       const headers = { 'content-type': 'application/x-ndjson', 'idempotency-key': key }
       const request = { method, path, query, headers, body, node }
       const answered = (at: number, answer: unknown) => settle(calls[at] as Call, answer)
-      // A call that was refused in the batch may succeed in its own request, if the sidecar has room for fewer commands.
+      // A call that was refused in the batch may succeed alone, if the sidecar has room for fewer commands.
       const mayPassAlone = ({ status }: SidecarError) => status === 429
       const { errors } = await sendBatch(caller, request, calls.length, { timeoutMs }, answered, mayPassAlone)
       return [...errors].flatMap(([at, error]) => {

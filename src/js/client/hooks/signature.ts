@@ -62,7 +62,7 @@ export class SignatureCheck {
     if (!idEnds[hook].test(id)) throw new Refusal(401, 'The signature is for another hook')
     // Otherwise the headers in a proxy's log could read or replace the state.
     if (hook === 'snapshot') this.#useOnce(id, timestamp)
-    // A node of release 0.12 retries a restore under the same id.
+    // A node of the previous release retries a restore under the same id.
     if (hook === 'restore') this.#useOnce(`${id}.${timestamp}`, timestamp)
   }
 

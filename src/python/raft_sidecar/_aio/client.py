@@ -351,7 +351,7 @@ class AsyncSidecar:
         A read is linearizable if it finds at least that position in the listener's database.
 
         `wait="applied"` does not wait for a listener, so the listener itself can call it. `wait="delivered"` makes
-        a node before release 0.13 wait for its listener too.
+        a node of the previous release wait for its listener too.
         """
         refuse_copied_state()
         request = Request("GET", "/v1/barrier", {"mode": mode, "wait": wait}, is_for_first=True)

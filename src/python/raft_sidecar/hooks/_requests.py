@@ -65,7 +65,7 @@ class Signatures:
             raise Refusal(401, "The signature is for another hook")
         if hook == "snapshot":
             self._use_once(name, int(moment) + _TOLERANCE)
-        # A node of release 0.12 retries a restore under the same id.
+        # A node of the previous release retries a restore under the same id.
         if hook == "restore":
             self._use_once(f"{name}.{moment}", int(moment) + _TOLERANCE)
 
