@@ -22,7 +22,7 @@ export interface Release {
   readonly program: string
 }
 
-/** Why the previous release cannot be built, or false. A copy of the repository without its history lacks the commit. */
+/** Why the previous release cannot be built, or false. A copy without the repository's history lacks the commit. */
 export function whyNoPreviousRelease(): string | false {
   return commitOfRelease(previousRelease) === '' && `needs release ${previousRelease} in the history`
 }
