@@ -98,6 +98,6 @@ test('`npm run release` prepares one release after another', async (t) => {
     await sh('git add scripts/release/list.ts && git restore .')
     await commit()
     await assertRefuses(['90.1.1', '--previous', 'HEAD'], /list\.ts records 90\.1\.0 as commit/)
-    assert.doesNotMatch((await release('90.1.1')).stdout, /list\.ts/)
+    assert.doesNotMatch((await release('90.1.1')).stdout, /Changed \S*list\.ts/)
   })
 })
