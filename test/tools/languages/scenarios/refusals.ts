@@ -47,6 +47,22 @@ export const refusals: Scenarios = {
     assert.match(String((await s.jobWhen('a', 'delayed')).error), /busy\n.*was ignored/)
   },
 
+  async 'a worker keeps the result of a step while an upgrade is pending, and saves it afterwards'(s) {
+    const { proxy, run } = await startWorker(s)
+    const attempt = await run('a')
+    const step = attempt.begin('step', { name: 'charge' })
+    const work = await step.next()
+    const detail = 'A member holds the version back.'
+    await proxy.answer(refusing(/"step:charge"/, 503, { code: 'upgrade-pending', detail }))
+    work.end('return', { value: 'paid' })
+    // The report comes only after the retries within one call have ended.
+    await s.driver.until('the report', () => s.driver.reports.some((text) => text.includes(detail)))
+    await proxy.answer(null)
+    assert.equal(await step.value(), 'paid')
+    attempt.end('return')
+    assertHas(await s.jobWhen('a', 'done'), { attempts: 1 })
+  },
+
   async 'a client advises an upgrade when its node lacks a route'(s) {
     const proxy = await NodeProxy.withDriver(s)
     const problem = { code: 'not-found', detail: 'Other words.', reason: 'unknown-path' }
