@@ -89,7 +89,7 @@ type Call = { readonly timeoutMs: TimeoutOption['timeout'] }
 
 /** Yields the queues and schedules that `restore --paused` has paused, and that are not yet resumed. */
 async function* pausedByRestore(client: Client, call: Call) {
-  for (const { name, isPausedByRestore, waiting, delayed, running, blocked = 0 } of await client.queues(call))
+  for (const { name, isPausedByRestore, waiting, delayed, running, blocked } of await client.queues(call))
     if (isPausedByRestore) yield { kind: 'queue', name, jobs: waiting + delayed + running + blocked }
   for await (const { name, isPausedByRestore, next } of client.schedules(call))
     if (isPausedByRestore) yield { kind: 'schedule', name, next }

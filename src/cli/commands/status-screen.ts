@@ -178,7 +178,7 @@ function wrapped(sentence: string, width: number): readonly string[] {
 function queueLines(queues: readonly Queue[], maxRows: number): readonly string[] {
   const ifBlocked = <Cell>(cell: Cell) => (queues.some(({ blocked }) => blocked) ? [cell] : [])
   const rows = queues.slice(0, maxRows).map((queue) => {
-    const { name, waiting, oldestWaitingMs, delayed, running, blocked = 0, failed, workers } = queue
+    const { name, waiting, oldestWaitingMs, delayed, running, blocked, failed, workers } = queue
     const oldest = oldestWaitingMs === null ? '-' : shortDuration(oldestWaitingMs)
     return [name, queueState(queue), waiting, oldest, delayed, running, ...ifBlocked(blocked), failed, workers].map(
       String,

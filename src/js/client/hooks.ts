@@ -18,14 +18,7 @@ import { type FastifyPlugin, fastifyPlugin } from './hooks/fastify-plugin.ts'
 import { bodyConsumed, readHookBody } from './hooks/hook-body.ts'
 import { receiveState } from './hooks/incoming-state.ts'
 import { type LeadershipChange, readLeadership } from './hooks/leadership.ts'
-import {
-  addReport,
-  type CapabilityOptions,
-  capabilitiesOf,
-  checkDigest,
-  reportKey,
-  unknownVersion,
-} from './hooks/machine.ts'
+import { type CapabilityOptions, capabilitiesOf, checkDigest, reportKey, unknownVersion } from './hooks/machine.ts'
 import { jsonReply, problem, Refusal, type Reply, sendReply } from './hooks/reply.ts'
 import { SerialQueue } from './hooks/serial-queue.ts'
 import { SignatureCheck, type SignedHook } from './hooks/signature.ts'
@@ -246,7 +239,10 @@ export function createHooks(options: HooksOptions): Hooks {
       GET: (request, response) => {
         signature?.check('position', request.headers, '')
         return inTurn(stateQueue, response, async () =>
-          jsonReply(200, { position: await delivery.position(), machine: addReport(machine, options[reportKey]?.()) }),
+          jsonReply(200, {
+            position: await delivery.position(),
+            machine: { ...machine, report: options[reportKey]?.() },
+          }),
         )
       },
     },

@@ -99,11 +99,7 @@ export function createOperations(caller: Caller): Operations {
     },
     downloadLog: (from, options) => downloadLog(caller, from, options),
     dataDisk: (options) => caller.callOnce('dataDisk', 'GET /v1/data-disk', options),
-    erase: (options) =>
-      caller.writeRequest(requestOf('erase', 'POST /v1/erasures', options, retried), {
-        ...options,
-        awaitsUpgrade: false,
-      }),
+    erase: (options) => caller.write('erase', 'POST /v1/erasures', options, retried),
     erasure: (index, options) => caller.call('erasure', `GET /v1/erasures/${index}`, options, retried),
     resumeAll: (options) => caller.write('resumeAll', 'POST /v1/resume', options, retried),
     repair: (id, options) =>

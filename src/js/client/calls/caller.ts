@@ -84,11 +84,6 @@ export interface CallOptions {
   readonly minIndex?: number
 }
 
-interface RepeatOptions extends CallOptions {
-  /** False: the call is not repeated after `upgrade-pending`. */
-  readonly awaitsUpgrade?: boolean
-}
-
 /** Options of a call that is sent only once. */
 export interface OnceOptions {
   readonly timeoutMs?: number
@@ -199,7 +194,7 @@ export class Caller {
     return await this.writeRequest(requestOf(name, target, options, places, ...body), options)
   }
 
-  async writeRequest<Answer>(request: ApiRequest, options: RepeatOptions | undefined): Promise<Answer> {
+  async writeRequest<Answer>(request: ApiRequest, options: CallOptions | undefined): Promise<Answer> {
     const sendWith = (key: string) => {
       const keyed = { ...request, headers: { ...request.headers, 'idempotency-key': key } }
       return this.repeat(options, (attemptMs) => this.attempt(keyed, attemptMs, options?.signal), request.node)
@@ -213,7 +208,7 @@ export class Caller {
    * `onlyNode` is given when all attempts go to that node.
    */
   async repeat<T>(
-    options: RepeatOptions | undefined,
+    options: CallOptions | undefined,
     attempt: (attemptMs: number) => Promise<T>,
     onlyNode?: Endpoint,
   ): Promise<T> {
@@ -228,8 +223,7 @@ export class Caller {
         if (!(error instanceof SidecarError)) throw error
         // An instance stays set aside until an operator repairs it, so only another node can help.
         const mayMove = error.code === 'set-aside' && otherNodes-- > 0
-        const givesUp = options?.awaitsUpgrade === false && error.code === 'upgrade-pending'
-        const mayRepeat = !givesUp && (mayMove || this.mayRepeat(error, failure === null))
+        const mayRepeat = mayMove || this.mayRepeat(error, failure === null)
         // The pause that one node asks for does not apply to the next one.
         const pauseMs =
           failure === null && onlyNode === undefined && this.nodes.mayHelp(error) ? null : error.retryAfterMs

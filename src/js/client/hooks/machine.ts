@@ -49,11 +49,6 @@ export function capabilitiesOf({ version, deterministic = true, digest }: Capabi
   return { version, deterministic, digest: digest === undefined ? undefined : true }
 }
 
-/** An empty report is left out. */
-export function addReport(machine: Capabilities, report: MachineReport = {}): object {
-  return Object.keys(report).length === 0 ? machine : { ...machine, report }
-}
-
 function wrongOption(name: keyof CapabilityOptions & string, value: unknown, wanted: string): TypeError {
   return new TypeError(`Cannot call createHooks with \`${name}: ${inspect(value)}\`: give ${wanted}, or leave it out`)
 }

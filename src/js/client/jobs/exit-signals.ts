@@ -7,8 +7,7 @@ import { plural } from '../../../common/words.ts'
 import { nowMs } from '../clock.ts'
 
 type Stop = (options?: { readonly graceMs: number }) => Promise<void>
-/** The workers of another copy of this package may lack `countJobs`. */
-type Registered = Stop & { readonly countJobs?: () => number }
+type Registered = Stop & { readonly countJobs: () => number }
 
 const signals = ['SIGTERM', 'SIGINT'] as const
 /** A terminal signals the whole process group, and npm or tsx pass their own copy on. A person needs longer. */
@@ -81,7 +80,7 @@ async function onSignal(signal: NodeJS.Signals): Promise<void> {
 
 /** A person has pressed Ctrl-C, and would otherwise think that the process hangs. */
 function tellOfWait(isHandled: boolean): void {
-  const jobs = [...stops].reduce((sum, { countJobs }) => sum + (countJobs?.() ?? 0), 0)
+  const jobs = [...stops].reduce((sum, { countJobs }) => sum + countJobs(), 0)
   const advice = isHandled ? '' : '. Press Ctrl-C again to stop now, which costs no attempt'
   if (jobs > 0) console.error(`raft-sidecar: Waiting for ${plural(jobs, 'running job')}${advice}`)
 }

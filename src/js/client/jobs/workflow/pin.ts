@@ -29,9 +29,8 @@ export class Pin {
 
   /** A suspension carries the pin, so that it costs no write of its own. */
   addTo(suspension: Suspension): Suspension {
-    const { fields } = suspension
     const pin = { version: this.#run.owner.version, waits: this.sureWaits.slice(-maxListedWaits) }
-    return { ...suspension, fields: { ...fields, meta: { ...Object(fields).meta, [prefixes.pin]: pin } } }
+    return { ...suspension, fields: { ...suspension.fields, meta: { [prefixes.pin]: pin } } }
   }
 
   async #write(): Promise<void> {

@@ -2,6 +2,7 @@
 // numbered record. So a wait without a record always ends the attempt, whatever this machine's clock says.
 
 import { inspect } from 'node:util'
+import { some } from '../../../../common/words.ts'
 import { maxAwaitedMessages, maxStepNameLength, type WaitKind } from '../../../../common/workflow.ts'
 import { refuseUnknown } from '../../calls/refuse-unknown.ts'
 import { durationText, millisecondsOf } from '../../changes.ts'
@@ -94,9 +95,8 @@ export function suspensionOf(waits: readonly WantedWait[], nextOutcome: number):
     const { durationMs, ...rest } = wait
     return { ...rest, for: durationText(durationMs) }
   })
-  const named = waits
-    .slice(0, 3)
-    .map((wait) => `${'messages' in wait ? 'the wait' : titles[wait.kind]} ${JSON.stringify(wait.name)}`)
-  if (waits.length > named.length) named.push(`${waits.length - named.length} more`)
-  return { kind: 'suspended', what: named.join(' and '), fields: { nextOutcome, waits: listed } }
+  const named = waits.map(
+    (wait) => `${'messages' in wait ? 'the wait' : titles[wait.kind]} ${JSON.stringify(wait.name)}`,
+  )
+  return { kind: 'suspended', what: some(named, 3), fields: { nextOutcome, waits: listed } }
 }
