@@ -72,7 +72,7 @@ export type NewJob = Pick<JobJson, 'name' | 'data' | 'opts' | 'timestamp' | 'par
 const storableName = /^[^\p{Surrogate}\r\n\uFEFF]{1,100}$/u
 
 /** The change that adds the job. Without an id, it gets the next number of its queue. */
-export function addChangeOf(storeName: string, job: NewJob, id?: string, moreMeta?: ApiFields): ApiFields {
+export function addChangeOf(storeName: string, job: NewJob, id?: string): ApiFields {
   const { name, opts, timestamp, parent, repeatJobKey } = job
   const { delay = 0, priority, lifo } = opts
   checkJobOptions(opts)
@@ -83,7 +83,6 @@ export function addChangeOf(storeName: string, job: NewJob, id?: string, moreMet
     timestamp: delay > 0 && !opts.timestamp ? timestamp : undefined,
     parent,
     repeatJobKey,
-    ...moreMeta,
   }
   return {
     addJob: storeName,
