@@ -187,9 +187,8 @@ export function addBackups(route: AddRoute, context: ApiContext): void {
     },
     (request) => {
       refuseBody(request.headers)
-      return recordChange(context, request, ['resume-all'], () =>
-        changeStore(context, request, { op: 'resume', schedule: null }),
-      )
+      recordChange(context, request, ['resume-all'])
+      return changeStore(context, request, { op: 'resume', schedule: null })
     },
   )
 }

@@ -36,9 +36,8 @@ export function addSchedulePauses(route: AddRoute, context: ApiContext): void {
     (request) => {
       refuseBody(request.headers)
       const name = plainNameOf('name', request.params.name)
-      return recordChange(context, request, ['pause-schedule', name], () =>
-        changeStore(context, request, { op: 'pause-schedule', name }),
-      )
+      recordChange(context, request, ['pause-schedule', name])
+      return changeStore(context, request, { op: 'pause-schedule', name })
     },
   )
 
@@ -55,9 +54,8 @@ export function addSchedulePauses(route: AddRoute, context: ApiContext): void {
     (request) => {
       refuseBody(request.headers)
       const schedule = plainNameOf('name', request.params.name)
-      return recordChange(context, request, ['resume-schedule', schedule], () =>
-        changeStore(context, request, { op: 'resume', schedule }),
-      )
+      recordChange(context, request, ['resume-schedule', schedule])
+      return changeStore(context, request, { op: 'resume', schedule })
     },
   )
 }

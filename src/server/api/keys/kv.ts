@@ -172,9 +172,8 @@ export function addKv(route: AddRoute, context: ApiContext): void {
       const problem = keyProblem(prefix)
       if (problem !== null) throw new Refusal('invalid-parameter', `The prefix ${problem}.`)
       const payload = encodeStoreCommand({ op: 'delete-prefix', prefix })
-      const applied = await recordChange(context, request, ['delete-prefix', prefix], () =>
-        write(context, request, payload),
-      )
+      recordChange(context, request, ['delete-prefix', prefix])
+      const applied = await write(context, request, payload)
       answerResult(context, reply, { prefix }, applied)
     },
   )

@@ -128,10 +128,10 @@ export function addLocks(route: AddRoute, context: ApiContext): void {
       refuseBody(request.headers)
       if (session === undefined && claim !== undefined)
         throw new Refusal('invalid-parameter', '`claim` needs `session`: give both.')
-      if (session === undefined)
-        return await recordChange(context, request, ['revoke-lock', lock], () =>
-          changeStore(context, request, { op: 'revoke', lock }),
-        )
+      if (session === undefined) {
+        recordChange(context, request, ['revoke-lock', lock])
+        return await changeStore(context, request, { op: 'revoke', lock })
+      }
       return await changeStore(context, request, {
         op: 'unlock',
         lock,
