@@ -7,11 +7,6 @@ export const channelProtocol = 'raft-channel'
 /** The same as for the headers of HTTP. */
 export const maxHeadBytes = 16 * 1024
 
-/** From the client. With `cancel`, the message ends an earlier call, as closing its connection would in HTTP. */
-export type CallHead =
-  | { readonly id: number; readonly method: string; readonly url: string; readonly headers?: Headers }
-  | { readonly id: number; readonly cancel: true }
-
 /** From the sidecar. Only the first message of an answer has `status` and `headers`. */
 export interface AnswerHead {
   readonly id: number

@@ -92,7 +92,7 @@ export class RedeliveryError extends CodedError<'cannot-redeliver'> {
 }
 
 /** A request to repair, accept or compare instances of the application did not begin. The node throws this error. */
-export class RepairError extends CodedError<'cannot-repair' | 'unknown-member' | 'upgrade-pending'> {
+export class RepairError extends CodedError<'cannot-repair' | 'unknown-member'> {
   override readonly name = 'RepairError'
 }
 

@@ -54,10 +54,6 @@ export class Relay implements Duty {
     return this.#fetching.has(id)
   }
 
-  get hasMembers(): boolean {
-    return this.#fetching.size > 0
-  }
-
   /** Committed entries may wait for the next batch. */
   dueMs(): number {
     const { raft, options } = this.#core

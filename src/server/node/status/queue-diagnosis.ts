@@ -107,7 +107,7 @@ export function diagnoseJob({ sessions, queues }: StoreView, queue: Queue, job: 
 function diagnoseWaits(families: Pick<Families, 'openAt'>, job: Job, waits: readonly Wait[]): JobWait {
   const named = waits.slice(0, maxWaitsNamed).map((wait) => waitSentence(families, job, wait))
   const more = waits.length - named.length
-  if (more > 0) named.push(`It has ${plural(more, 'more wait', 'more waits')}.`)
+  if (more > 0) named.push(`It has ${plural(more, 'more wait')}.`)
   return { reason: reasonsOfWaits[(waits[0] as Wait).kind], isStuck: false, why: named.join(' ') }
 }
 

@@ -75,8 +75,8 @@ export const beforeRetrying =
 export function restoreProblems({ pausedByRestore: { queues, schedules } }: StoreStatus): readonly FoundProblem[] {
   if (queues + schedules === 0) return []
   const paused = [
-    ...(queues === 0 ? [] : [plural(queues, 'queue', 'queues')]),
-    ...(schedules === 0 ? [] : [plural(schedules, 'schedule', 'schedules')]),
+    ...(queues === 0 ? [] : [plural(queues, 'queue')]),
+    ...(schedules === 0 ? [] : [plural(schedules, 'schedule')]),
   ]
   const what = `${list(paused)} ${queues + schedules === 1 ? 'is' : 'are'} paused since a restore.`
   const next = `To list them, run \`raft-sidecar resume\`. ${beforeResuming} Then run \`raft-sidecar resume --all\`.`
@@ -88,7 +88,7 @@ export function droppedJobProblems({ queues }: StoreStatus): readonly FoundProbl
   const [first, ...others] = queues.filter(({ droppedFailed }) => (droppedFailed?.ageMs ?? Infinity) < droppedReportMs)
   if (first === undefined) return []
   const more = others.length === 0 ? '' : ` ${alsoFor(some(others.map(({ name }) => name)))}`
-  const jobs = plural(first.droppedFailed?.count ?? 0, 'failed job', 'failed jobs')
+  const jobs = plural(first.droppedFailed?.count ?? 0, 'failed job')
   const what = `The queue ${first.name} has deleted ${jobs} so far, because it had more than maxFailed.${more}`
   const next = `To keep more, run \`raft-sidecar queue ${first.name} --max-failed COUNT\`. This warning ends a day after the last deletion.`
   return [warning('failed-jobs-dropped', what, next)]

@@ -57,7 +57,7 @@ function givesWay({ id }: NodeStatus, other: OtherCluster): FoundProblem {
     const next = `Stop ${id}, run \`raft-sidecar reset\` there, and start it again: it then joins the others.`
     return critical('other-cluster', what, next, withoutLeader)
   }
-  const what = `Another cluster with the same name continues, so this one accepts no writes. ${found} at ${peerAddress} belongs to it, and it has ${plural(voters, 'voter', 'voters')}.`
+  const what = `Another cluster with the same name continues, so this one accepts no writes. ${found} at ${peerAddress} belongs to it, and it has ${plural(voters, 'voter')}.`
   const next = `To bring ${id} into it, stop ${id}, run \`raft-sidecar reset\` there, and start it again. Keep the old directory: only it has what was written here last.`
   return critical('other-cluster', what, next, withoutLeader)
 }

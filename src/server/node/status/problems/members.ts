@@ -73,7 +73,7 @@ export function missingMembers({ members, leader }: NodeStatus, machines?: Named
   const ids = expected.filter((name) => !members.some(({ id }) => id === name))
   if (ids.length === 0) return []
   const isOne = ids.length === 1
-  const what = `MEMBERS names ${some(ids)}, which ${isOne ? 'is not a member' : 'are not members'}. With only ${plural(members.length, 'member', 'members')}, the loss of one machine can stop the cluster and lose writes.`
+  const what = `MEMBERS names ${some(ids)}, which ${isOne ? 'is not a member' : 'are not members'}. With only ${plural(members.length, 'member')}, the loss of one machine can stop the cluster and lose writes.`
   const next = `Start ${isOne ? 'that node' : 'those nodes'} without the data of an earlier cluster, which could otherwise go on beside this one. If a node does not join, run \`raft-sidecar status\` there. If it is not needed, take it out of cluster.yaml or MEMBERS.`
   return [warning('members-missing', what, next)]
 }
@@ -363,5 +363,5 @@ function toleranceOf(members: readonly MemberStatus[]): string {
   const { reachable, needed } = countVoters(members)
   if (reachable < needed) return 'No majority of the voters is reachable.'
   if (reachable === needed) return 'The cluster continues, but one more failure stops all writes.'
-  return `The cluster continues, and survives ${plural(reachable - needed, 'more failure', 'more failures')}.`
+  return `The cluster continues, and survives ${plural(reachable - needed, 'more failure')}.`
 }

@@ -180,7 +180,7 @@ function oneProblem(
   const problem = { ...found, remedies: remediesOf(found.name, first) }
   if (others.length === 0) return [problem]
   const names = others.slice(0, maxOtherNames).map(({ name }) => name)
-  if (others.length > maxOtherNames) names.push(plural(others.length - maxOtherNames, 'more queue', 'more queues'))
+  if (others.length > maxOtherNames) names.push(plural(others.length - maxOtherNames, 'more queue'))
   return [{ ...problem, what: `${problem.what} ${alsoFor(list(names))}` }]
 }
 
@@ -218,7 +218,7 @@ function failedJobs(queue: QueueStatus, isAfterRestore: boolean): FoundProblem {
   const ignored = ignoredFailures === undefined ? '' : `, and ${ignoredFailures} more whose parent has ended`
   return warning(
     'jobs-failed',
-    `The queue ${name} has ${plural(openFailuresOf(queue), 'failed job', 'failed jobs')}${ignored}.`,
+    `The queue ${name} has ${plural(openFailuresOf(queue), 'failed job')}${ignored}.`,
     `To see why, run \`raft-sidecar jobs ${name} --state failed\`. ${isAfterRestore ? beforeRetrying : retryAdvice(queue)}`,
   )
 }
@@ -226,7 +226,7 @@ function failedJobs(queue: QueueStatus, isAfterRestore: boolean): FoundProblem {
 /** Warns about held jobs: workflows that cannot continue until a corrected or newer handler runs. */
 function heldJobs({ name, held }: QueueStatus): FoundProblem {
   const { count = 0, step, forNewerWorker } = held ?? {}
-  const which = `The queue ${name} has ${plural(count, 'held job', 'held jobs')}. ${count === 1 ? 'It' : 'One'}`
+  const which = `The queue ${name} has ${plural(count, 'held job')}. ${count === 1 ? 'It' : 'One'}`
   const fault =
     step === undefined
       ? 'because its handler makes a wrong call'

@@ -19,7 +19,7 @@ export function scheduleProblems(status: NodeStatus, isCurrent: boolean, isFull:
   }
   if (skipped !== null) {
     const { name, count, agoMs } = skipped
-    const ago = agoMs < 60_000 ? 'Less than a minute' : plural(Math.floor(agoMs / 60_000), 'minute', 'minutes')
+    const ago = agoMs < 60_000 ? 'Less than a minute' : plural(Math.floor(agoMs / 60_000), 'minute')
     const what = `${ago} ago, the schedule ${name} skipped due times that were more than a minute late.${others(count)}`
     const next =
       'Make up for the runs that you need, and look for an outage, a full store or an overloaded leader at that time. This warning ends after an hour.'
@@ -41,5 +41,5 @@ export function scheduleProblems(status: NodeStatus, isCurrent: boolean, isFull:
 }
 
 function others(count: number): string {
-  return count === 1 ? '' : ` ${alsoFor(plural(count - 1, 'more schedule', 'more schedules'))}`
+  return count === 1 ? '' : ` ${alsoFor(plural(count - 1, 'more schedule'))}`
 }
