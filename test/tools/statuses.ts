@@ -124,7 +124,8 @@ export const withoutWorkers: Partial<QueueStatus> = {
 }
 
 export function report(change: Partial<MemberReport> = {}): MemberReport {
-  return { version: '0.4.0', settings: {}, roleMs: 3_600_000, disk, application: null, ...change }
+  const links = { leader: 'n1', leaderAddress: null, unreached: [], otherCluster: null }
+  return { version: '0.4.0', settings: {}, roleMs: 3_600_000, disk, application: null, ...links, ...change }
 }
 
 export function member(id: string, change: Partial<MemberStatus> = {}): MemberStatus {
@@ -229,6 +230,7 @@ export function nodeStatus(change: Partial<NodeStatus> = {}): NodeStatus {
     maxVoters: 5,
     mayReturn: false,
     pendingProposals: 0,
+    otherCluster: null,
     snapshot: null,
     compactionBlocked: null,
     disk,

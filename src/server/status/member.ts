@@ -89,18 +89,16 @@ export const MemberReport = Type.Object({
   roleMs: Type.Number({ description: 'How long it has led, or has not led' }),
   disk: DiskStatus,
   application: ApplicationOrNone,
-  leader: Type.Optional(nullable(Type.String(), 'The leader that it follows')),
-  leaderAddress: Type.Optional(nullable(Type.String(), 'Where it reaches that leader')),
-  unreached: Type.Optional(
-    arrayOf(
-      Type.Object({ id: Type.String(), refusal: SentenceOrNull }),
-      'The members that it needs and does not reach, and for a leader with members that do not vote also those that it does not hear',
-    ),
+  leader: nullable(Type.String(), 'The leader that it follows'),
+  leaderAddress: nullable(Type.String(), 'Where it reaches that leader'),
+  unreached: arrayOf(
+    Type.Object({ id: Type.String(), refusal: SentenceOrNull }),
+    'The members that it needs and does not reach, and for a leader with members that do not vote also those that it does not hear',
   ),
   leaderless: Type.Optional(
     arrayOf(Type.String(), 'Voters that have no leader; only from a follower that reaches all voters'),
   ),
-  otherCluster: Type.Optional(nullable(FoundCluster, 'A node of another cluster that it has found')),
+  otherCluster: nullable(FoundCluster, 'A node of another cluster that it has found'),
   sharedNames: Type.Optional(
     arrayOf(
       Type.Object({ id: Type.String(), address: Type.String() }),

@@ -81,24 +81,22 @@ export const StatusSchema = Type.Object(
     snapshot: SnapshotOrNone,
     compactionBlocked: SentenceOrNull,
     disk: DiskStatus,
-    otherCluster: Type.Optional(
-      nullable(
-        Type.Object({
-          ...FoundCluster.properties,
-          continues: Type.Enum(['here', 'there', 'neither'], { description: 'Which of the two may accept writes' }),
-          isRestore: Type.Optional(
-            Type.Literal(true, {
-              description: 'It was restored or recovered on a member of this cluster, which has not continued since',
-            }),
-          ),
-          isEarlier: Type.Optional(Type.Literal(true, { description: 'It began before this cluster' })),
-          isNewerState: Type.Boolean({
-            description:
-              'The other one is this cluster with newer members: the data of this node is from an earlier time',
+    otherCluster: nullable(
+      Type.Object({
+        ...FoundCluster.properties,
+        continues: Type.Enum(['here', 'there', 'neither'], { description: 'Which of the two may accept writes' }),
+        isRestore: Type.Optional(
+          Type.Literal(true, {
+            description: 'It was restored or recovered on a member of this cluster, which has not continued since',
           }),
+        ),
+        isEarlier: Type.Optional(Type.Literal(true, { description: 'It began before this cluster' })),
+        isNewerState: Type.Boolean({
+          description:
+            'The other one is this cluster with newer members: the data of this node is from an earlier time',
         }),
-        'Another cluster with the same name that members have found',
-      ),
+      }),
+      'Another cluster with the same name that members have found',
     ),
     uptimeMs: Type.Number(),
     acceptsWrites: Type.Boolean({

@@ -136,7 +136,7 @@ const comparisonBugs: readonly PlantedBug[] = [
   shownBy(
     'slow/differences',
     'two voters that differ are both named',
-    bug('one voter outvotes another', comparer, '.length >= majorityOf(voters)', '.length >= 1'),
+    bug('one voter outvotes another', comparer, '.length >= quorum(voters.length)', '.length >= 1'),
   ),
   shownBy(
     'slow/differences',

@@ -174,7 +174,7 @@ export class UsefulLeader implements Duty {
   }
 
   #misses(id: NodeId, other: NodeId): boolean {
-    return this.#reports.of(id)?.unreached?.some((member) => member.id === nodeName(other)) === true
+    return this.#reports.of(id)?.unreached.some((member) => member.id === nodeName(other)) === true
   }
 
   #isBehind(id: NodeId): boolean {

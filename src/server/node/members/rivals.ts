@@ -406,9 +406,7 @@ export class Rivals implements Duty {
   #decide(nowMs: number): void {
     const { options } = this.#core
     const own = nodeName(options.id)
-    const reported = this.#reports.current
-      .map(({ otherCluster }) => otherCluster ?? null)
-      .filter((found) => found !== null)
+    const reported = this.#reports.current.map(({ otherCluster }) => otherCluster).filter((found) => found !== null)
     this.#others = [...this.#foundHere(nowMs), ...reported]
     this.#other = this.#strongest(this.#others)
     if (this.own.hasQuorum) this.#restores.noteLeader(this.#knownRestores.map(({ after }) => after))

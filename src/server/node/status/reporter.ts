@@ -58,7 +58,7 @@ export class Reporter implements Duty {
     const { id: from, clock, transport } = options
     const own = this.#status.ownReport(clock.monotonicMs())
     if (own === undefined) return
-    this.#hasToldOfFault = Boolean(own.report.unreached?.length || own.report.failing)
+    this.#hasToldOfFault = Boolean(own.report.unreached.length || own.report.failing)
     const said = { unixMs: Math.max(clock.unixMs(), 0), ...own }
     for (const to of ids) transport.send({ type: 'MemberReport', from, to, term: raft.currentTerm, ...said })
   }

@@ -32,7 +32,7 @@ export function notAMember({ id, leader, members, mayReturn, uptimeMs }: NodeSta
 
 /** Returns the problems with the leader and the majority, and with another cluster of the same name. */
 export function clusterProblems(status: NodeStatus): readonly FoundProblem[] {
-  const { otherCluster = null } = status
+  const { otherCluster } = status
   if (otherCluster === null) return leaderProblems(status)
   // Omit the leader problems: this cluster has no leader only because another cluster continues instead.
   if (otherCluster.continues === 'there') return [givesWay(status, otherCluster)]

@@ -270,7 +270,7 @@ function reported(
 /** Members that do not reach each other, although this node reaches both. */
 function brokenLinks({ id: own, role, members, maxVoters }: NodeStatus): readonly FoundProblem[] {
   const reachable = members.filter((member) => !member.self && member.reachable)
-  const missed = reachable.flatMap(({ id, report }) => report?.unreached?.flatMap((other) => [id, other.id]) ?? [])
+  const missed = reachable.flatMap(({ id, report }) => report?.unreached.flatMap((other) => [id, other.id]) ?? [])
   // Compare only members that are involved in a missing connection, because checking all pairs of 200 members is
   // wasteful.
   const involved = reachable.filter(({ id }) => missed.includes(id))
@@ -301,7 +301,7 @@ function brokenLinks({ id: own, role, members, maxVoters }: NodeStatus): readonl
 
 /** Returns the first member's report that it cannot reach the second member. Null when it reports no such failure. */
 function linkBetween({ report }: MemberStatus, { id }: MemberStatus): { readonly refusal: string | null } | null {
-  return report?.unreached?.find((other) => other.id === id) ?? null
+  return report?.unreached.find((other) => other.id === id) ?? null
 }
 
 /** Whether `from` keeps a connection to `to`. Only then does the report of `from` tell whether `to` is reachable. */
@@ -311,7 +311,7 @@ function isLinked(from: MemberStatus, to: MemberStatus): boolean {
 
 /** Whether this member is reachable, and reports no failure to reach the member `id`. */
 function reaches({ reachable, report }: MemberStatus, id: string): boolean {
-  return reachable && report?.unreached !== undefined && !report.unreached.some((other) => other.id === id)
+  return reachable && report !== null && !report.unreached.some((other) => other.id === id)
 }
 
 /** Releases and settings that differ between the members, although they should be equal. */

@@ -421,7 +421,12 @@ const cases: readonly Case[] = [
   },
   {
     when: 'a member without a vote reaches no majority',
-    change: { id: 'w6', role: 'learner', leader: null, members: fleet((n) => ({ self: n === 6, ...(n < 4 && down) })) },
+    change: {
+      id: 'w6',
+      role: 'learner',
+      leader: null,
+      members: fleet((n) => ({ self: n === 6, ...(n < 4 ? down : { report: report({ leader: null }) }) })),
+    },
     says: `No leader: n1, n2 and n3 cannot be reached. w6 reaches 2 of 5 voters, and 3 are needed. ${effect} ${onBoth}`,
     fails: ['leader', 'caught-up'],
     isCritical: true,

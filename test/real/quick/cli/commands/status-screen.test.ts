@@ -27,9 +27,11 @@ const nowMs = sinceMs + 252_000
 
 describe('the status screen', () => {
   it('the status screen shows whether writes succeed, the problems, the members and the node', () => {
+    const unreached = [{ id: 'n3', refusal: null }]
+    const full = report({ unreached, disk: { ...disk, isFull: true } })
     const members = [
-      member('n1', { leader: true, lag: 0, report: report({ application, runtime: '24.11.1' }) }),
-      member('n2', { leader: false, lag: 40, lagMs: 2_300, report: report({ disk: { ...disk, isFull: true } }) }),
+      member('n1', { leader: true, lag: 0, report: report({ unreached, application, runtime: '24.11.1' }) }),
+      member('n2', { leader: false, lag: 40, lagMs: 2_300, report: full }),
       member('n3', { ...down, sinceMs }),
     ]
     const snapshot = { index: 30, term: 2, sizeBytes: 1_234 }
