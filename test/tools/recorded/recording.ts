@@ -1,8 +1,8 @@
 // A recording is an archive in clusters/, which record.ts has written with the code of one release. It holds:
 //
-//   n1/, n2/, n3/   data directories of killed nodes. Only n1 has the last entry, and n3 also lacks acknowledged
-// writes.   backups/        one backup, and the log after it if the release could save that   manifest.json   a
-// `Manifest`
+//   n1/, n2/, n3/   data directories of killed nodes. Only n1 has the last entry. n3 also lacks acknowledged writes.
+//   backups/        one backup, and the log after it if the release could save that
+//   manifest.json   a `Manifest`
 
 import type { releases } from '../../../scripts/release/list.ts'
 
