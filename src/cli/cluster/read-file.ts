@@ -58,7 +58,7 @@ export function readOutline(path: string): Promise<ClusterOutline> {
     })
   return inFile(async () => {
     const source = (await readPlainText(path)) ?? wrong('it does not exist. Change to its directory, or give --file')
-    refuseNoBreakSpace(source)
+    checkLines(source)
     const keys = ['name', 'package', 'afterBackup', 'backupLog', 'settings', 'tokens', 'machines']
     const top = mapping(load(source, { schema }), 'the file', keys)
     const name = plainName(text(top.name, 'name'))
@@ -86,10 +86,15 @@ export function readOutline(path: string): Promise<ClusterOutline> {
   })
 }
 
-/** Text from a web page has such spaces. They look like ordinary ones, but YAML takes them for a part of a key. */
-function refuseNoBreakSpace(source: string): void {
-  const line = source.split('\n').findIndex((each) => /[\u00a0\u2007\u202f]/.test(each.replace(/(?:^| )#.*/, ''))) + 1
-  if (line > 0) wrong(`line ${line} has a no-break space. Replace it with an ordinary space`)
+/** Names the causes that YAML would hide. For example, it takes a no-break space for a part of a key. */
+function checkLines(source: string): void {
+  for (const [at, line] of source.split('\n').entries()) {
+    const content = line.replace(/(?:^| )#.*/, '')
+    if (/[\u00a0\u2007\u202f]/.test(content))
+      wrong(`line ${at + 1} has a no-break space. Replace it with an ordinary space`)
+    if (hasUnexpandedVariable(content))
+      wrong(`line ${at + 1} has a variable, which only a shell replaces. Write the value itself`)
+  }
 }
 
 interface Outlined {

@@ -3,7 +3,7 @@
 
 import { readFileSync } from 'node:fs'
 import { exitCodes, FatalError } from '../base/errors.ts'
-import { knownNames } from './settings.ts'
+import { knownNames, secretNames } from './settings.ts'
 import { decodeText } from './text.ts'
 
 /**
@@ -66,6 +66,9 @@ export function readSettingsFile(path: string, kind: keyof typeof dialects): Set
       const found = readValue(rest, following, kind)
       if (found === null && isSetting)
         refuse(`needs one pair of quotes around the whole value of ${name}, and nothing after them`)
+      // As a comment, such a password would leave the node open.
+      if (found?.value === '' && /^#\S/.test(rest) && secretNames.some((secret) => secret === name))
+        refuse(`gives ${name} a value that begins with #: put it in quotes`)
       // Another program may know what to do with its quotes.
       const { value, more } = found ?? { value: rest, more: 0 }
       if (following.slice(0, more).some((next) => knownNames.includes(assignment.exec(next)?.[1] ?? '')))

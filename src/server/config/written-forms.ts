@@ -21,6 +21,7 @@ const placeholders = [
   /\$\{[A-Za-z_]\w*(?::?[-?+=][^}]*)?\}/,
   // A random password may hold these signs too, so they count only as a whole word.
   /(?<![^\s:=])(?:\$[A-Z_][A-Z\d_]*|%[A-Z_][A-Z\d_]*%|\$\(.+\)|\$?\{\{.+\}\})(?![^\s,&])/,
+  /^<[\w -]+>$/,
 ]
 
 /** Drops the spaces and line ends around a value, and accepts words and units in any letter case. */

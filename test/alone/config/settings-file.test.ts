@@ -95,6 +95,10 @@ describe('the start fails with the line and the remedy', () => {
       'Cannot read the settings: line 4 of .env begins a value that includes the next setting: correct the quotes, or the backslash at the end',
     ],
     [
+      'API_TOKEN=#aB3xY9kL2mN8pQ5z',
+      'Cannot read the settings: line 4 of .env gives API_TOKEN a value that begins with #: put it in quotes',
+    ],
+    [
       '- CLUSTER=shop',
       'Cannot read the settings: line 4 of .env does not set CLUSTER: write CLUSTER=VALUE, or # before a comment',
     ],

@@ -97,6 +97,10 @@ test('a secret that no shell has expanded is refused, in a variable and in a fil
   }
 })
 
+test('a sample such as <your-token> is not a token', () => {
+  assert.throws(() => load({ API_TOKEN: '<your-api-token-here>' }), /API_TOKEN has a variable/)
+})
+
 test('a random password may hold the signs of a variable, and so may a comment among headers', () => {
   for (const API_TOKEN of ['x7$AB9%QR%k{2}$(z)w', '$Ab9x7QRk2zw01234', '$2b$10$N9QO8ULOICKGX2Z'])
     assert.equal(load({ API_TOKEN }).apiToken, API_TOKEN)
