@@ -1,8 +1,10 @@
 // Runs one command: finds the sidecar, calls it, prints the answer or the error, and returns the exit code. The items
 // of a stream are printed as they arrive.
 
+import { olderRelease } from '../common/cluster-version.ts'
 import { type Client, createClient } from '../js/client/client.ts'
 import type { ClientConfig } from '../server/config/config.ts'
+import { isTooOld } from './cluster/floor.ts'
 import type { CliEnvironment } from './environment.ts'
 import { cliExitCodes } from './exit-codes.ts'
 import { CliFailure, failureReportOf, nowhere, type SidecarPlace } from './failure.ts'
@@ -75,7 +77,7 @@ export async function callSidecar(
     // A user should see immediately that no sidecar runs, so the command does not wait for one.
     if (survivesRestarts) await client.ready()
     if (node !== undefined) client = await onlyFrom(client, node, place)
-    return await print(environment, options, call(client))
+    return await print(environment, options, call(withCurrentStatus(client)))
   } catch (error) {
     return printFailure(environment, options, error, place)
   } finally {
@@ -120,6 +122,17 @@ async function onlyFrom(
     // The command itself reports any other error.
     if (error instanceof CliFailure) throw error
   })
+  return { ...client, status }
+}
+
+/** Refuses the status of a node that is too old, which lacks fields. A backup of such a node still works. */
+function withCurrentStatus(client: Client): Client {
+  const status: Client['status'] = async (options) => {
+    const answer = await client.status(options)
+    if (!isTooOld(answer.version)) return answer
+    const message = `Cannot read the status of release ${answer.version}: ${olderRelease(answer.id)}. Take a backup first`
+    throw new CliFailure(cliExitCodes.refused, 'upgrade-pending', message)
+  }
   return { ...client, status }
 }
 

@@ -248,5 +248,5 @@ export const settings: DiagnosisSettings = {
 export function statusOf(change: Partial<NodeStatus> = {}): StatusResponse {
   const status = nodeStatus(change)
   const problems = findProblems(status, settings).map((problem) => ({ ...problem, sinceMs }))
-  return { cluster: 'orders', version: '0.1.0', ...describeStatus(status, problems) }
+  return { cluster: 'orders', version: '1.2.3', ...describeStatus(status, problems) }
 }

@@ -319,7 +319,8 @@ function differences(members: readonly MemberStatus[]): readonly FoundProblem[] 
   const problems: FoundProblem[] = []
   const versions = valuesOf(members, (report) => report.version)
   if (versions.size > 1) {
-    const next = 'Upgrade the older ones, one at a time. `raft-sidecar --version` shows the release on a machine.'
+    const next =
+      'Upgrade the older ones as the changelog says. `raft-sidecar --version` shows the release on a machine.'
     problems.push(
       warning('versions-differ', `The members run different releases: ${listValuesWithMembers(versions)}.`, next),
     )

@@ -513,7 +513,7 @@ const cases: readonly Case[] = [
         member('n3', { report: report({ version: '0.3.9' }) }),
       ],
     },
-    says: 'The members run different releases: 0.4.0 on n1 and n2, 0.3.9 on n3. Upgrade the older ones, one at a time. `raft-sidecar --version` shows the release on a machine.',
+    says: 'The members run different releases: 0.4.0 on n1 and n2, 0.3.9 on n3. Upgrade the older ones as the changelog says. `raft-sidecar --version` shows the release on a machine.',
   },
   {
     when: 'a setting differs between the members',

@@ -54,6 +54,16 @@ for (const [when, status, answer] of cases) {
   })
 }
 
+test('the status of a node that is too old is refused with the step', async (t) => {
+  const sidecar = await startFakeSidecar(() => ({ status: 200, body: { id: 'n1', version: '0.8.0' } }))
+  t.after(() => sidecar.close())
+  for (const words of [['status', '--safe-to-stop'], ['status'], ['why']]) {
+    const { exitCode, stderr } = await runAt(sidecar.url, words)
+    assert.match(stderr, /release 0\.8\.0: n1 runs an older release, so stop all nodes/)
+    assert.equal(exitCode, 1)
+  }
+})
+
 test('a node that refuses the token or does not answer is not safe to stop', async () => {
   const sidecar = await startFakeSidecar(() => ({ status: 401, body: { code: 'unauthorized', detail: 'No.' } }))
   const refused = await runAt(sidecar.url, ['status', '--safe-to-stop'])

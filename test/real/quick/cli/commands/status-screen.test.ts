@@ -54,7 +54,7 @@ n2      follower     1h      40 entries  FULL       none  0.4.0    -
 n3      UNREACHABLE  4m 12s  -           -          -     -        -
 
 Cluster      orders, version 14
-Node         n1, leader, up 1h 2m, release 0.1.0
+Node         n1, leader, up 1h 2m, release 1.2.3
 Leader       n1, http://10.0.0.1:8080 (term 3)
 Log          1 to 42, committed through 41
 Application  none
