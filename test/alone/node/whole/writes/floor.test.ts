@@ -4,8 +4,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { floorVersion, since } from '../../../../../src/common/cluster-version.ts'
 import { findProblems } from '../../../../../src/server/node/status/diagnosis.ts'
+import { encodeStoreCommand } from '../../../../../src/server/store/command.ts'
+import type { Store } from '../../../../../src/server/store/store.ts'
 import { entry } from '../../../../tools/entries.ts'
 import {
+  applyBeforeLog,
   command,
   follower,
   forwarded,
@@ -246,4 +249,13 @@ test("a member's own report that it is not permanent overrides the leader's MEMB
   await kit.receive(memberReport('n2'))
   await kit.advanceAnswered(1000, 'n2', 'n3')
   assert.deepEqual(kit.node.store.roster.permanent, ['n1', 'n3'])
+})
+
+test("a stored list of permanent members overrides a new leader's MEMBERS", async () => {
+  const kit = await started({ hasApplication: false, namedMembers: ['n1', 'n2', 'n3'] })
+  const roster = encodeStoreCommand({ op: 'roster', permanent: ['n1', 'n2'], lostListeners: [] })
+  applyBeforeLog(kit.node.store as Store, roster, 0)
+  await elect(kit)
+  await kit.advanceAnswered(1000, 'n2', 'n3')
+  assert.deepEqual(kit.node.store.roster.permanent, ['n1', 'n2'])
 })
