@@ -55,7 +55,7 @@ export const floorBugs: readonly PlantedBug[] = [
       'if (!this.#isFloorDue) return',
       'if (!this.#isFloorDue || this.#core.options.transport.peers().some((peer) => !peer.connected)) return',
     ),
-    directed: `${scenes}: the floor does not wait for the absent member n1`,
+    directed: `${scenes}: the floor does not wait for the absent member`,
     failsWith: notReached,
   },
   {
