@@ -178,7 +178,7 @@ it('a queue shows its kept ids, and deleting its done jobs says that they are fr
   await ok('enqueue', 'kept', '1', '--id', 'once')
   await ok('cancel', 'kept', 'once')
   await until('only the id to stay', async () =>
-    /Kept ids +1\nMemory +0\.1 KiB kept ids/.test(await ok('queue', 'kept')),
+    /Kept ids +1\nMemory +\d+ bytes kept ids/.test(await ok('queue', 'kept')),
   )
   assert.match(await ok('cancel', 'kept', '--state', 'done'), /^Deleted 1 done job or kept id of kept\. .* added again/)
   assert.doesNotMatch(await ok('queue', 'kept'), /Kept ids/)
