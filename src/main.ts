@@ -13,11 +13,11 @@ const isNode = process.argv[2] === 'run' && process.argv.length === 3
 /** Checks the version of Node.js, and then runs a sidecar node or a command of the command line. */
 async function main(): Promise<void> {
   const { node } = process.versions
-  if (isOlder(node, neededNode(node))) {
+  if (isOlder(node, neededNode)) {
     const advice = 'Install a newer one, for example from https://nodejs.org'
     throw new FatalError(
       exitCodes.configuration,
-      `Node.js ${neededNode(node)} or later is needed, and this is ${node}. ${advice}`,
+      `Node.js ${neededNode} or later is needed, and this is ${node}. ${advice}`,
     )
   }
   if (isNode) {

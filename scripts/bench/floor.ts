@@ -32,7 +32,7 @@ function follow(port: number): void {
   createServer((socket) => {
     let received = Buffer.alloc(0)
     socket.setNoDelay(true)
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       received = Buffer.concat([received, chunk])
       if (received.length < 4 || received.length < 4 + received.readUInt32BE(0)) return
       save(received.subarray(4), () => socket.write('.'))

@@ -84,7 +84,7 @@ export async function repeatCalls(
   const beganMs = performance.now()
   let number = 0
   const run = async () => {
-    for (let calledMs = performance.now(); calledMs < beganMs + forMs; ) {
+    for (let calledMs = performance.now(); calledMs < beganMs + forMs;) {
       await call(number++)
       const nowMs = performance.now()
       latenciesMs.push(nowMs - calledMs)

@@ -122,7 +122,7 @@ async function compile(options: BuildOptions): Promise<readonly string[]> {
     bundle: true,
     format: 'esm',
     platform: 'node',
-    target: 'node20.18',
+    target: 'node26',
     packages: 'external',
     sourcemap: 'inline',
     // A process would decode all this text at its start.

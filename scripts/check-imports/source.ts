@@ -106,7 +106,7 @@ function importOf(node: Node): Omit<Import, 'line'> | null {
     case 'ImportExpression':
       return { specifier: literalOf(node.source) ?? '?', typeOnly: false, names: null }
     case 'TSImportType':
-      return { specifier: node.argument.value, typeOnly: false, names: null }
+      return { specifier: node.source.value, typeOnly: false, names: null }
     default:
       return null
   }
@@ -121,7 +121,9 @@ function importedNames({ specifiers }: ImportDeclaration): Import['names'] {
 
 function exportedNames({ specifiers }: ExportNamedDeclaration): Import['names'] {
   if (!specifiers.every((each) => each.type === 'ExportSpecifier')) return null
-  return specifiers.filter(({ exportKind }) => exportKind !== 'type').map(({ local }) => local.name)
+  return specifiers
+    .filter(({ exportKind }) => exportKind !== 'type')
+    .map(({ local }) => ('name' in local ? local.name : local.value))
 }
 
 function literalOf(node: Node): string | undefined {

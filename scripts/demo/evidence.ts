@@ -19,7 +19,7 @@ export async function historyOf({ id, apiUrl, appUrl }: Machine): Promise<NodeHi
   const catalog = await getJson<{ readonly version: number }>(`${appUrl}/catalog`, timeoutMs)
   if (catalog === null) throw new Error(`The application of ${id} did not return its catalog`)
   const tasks: Task[] = []
-  for (let after: string | null = ''; after !== null; ) {
+  for (let after: string | null = ''; after !== null;) {
     const page: Page | null = await getJson(`${apiUrl}/v1/jobs/files?limit=1000${after}`, timeoutMs)
     if (page === null) throw new Error(`The sidecar of ${id} did not return its jobs`)
     tasks.push(...page.jobs)

@@ -23,8 +23,7 @@ export async function inspectRuntime(path: string): Promise<Runtime> {
   const others = libraries.filter((library) => !usualLibrary.test(library))
   if (others.length > 0) refuse(`it needs ${others.join(', ')}, and the packages may need only libc and libstdc++`)
   const version = versionIn(file) ?? refuse('it is not Node.js')
-  const needed = neededNode(version)
-  if (isOlder(version, needed)) refuse(`it is Node.js ${version}, and raft-sidecar needs ${needed} or later`)
+  if (isOlder(version, neededNode)) refuse(`it is Node.js ${version}, and raft-sidecar needs ${neededNode} or later`)
   const glibc = glibcs.toSorted((a, b) => (isOlder(a, b) ? -1 : 1)).at(-1) ?? refuse('it does not use glibc')
 
   for (const licence of licencePaths.map((each) => join(program, each))) {

@@ -2,7 +2,7 @@
 // The tsconfig.json beside this file follows no imports, because loading all packages would take a second.
 
 import { resolve } from 'node:path'
-import { API, type Symbol as Member, type Project, SignatureKind } from 'typescript/unstable/async'
+import { API, type Symbol as Member, type Project, SignatureKind } from 'typescript/async'
 
 export interface Property {
   readonly name: string
@@ -46,7 +46,7 @@ export type DocumentedTypes = Readonly<Record<keyof typeof files, readonly Prope
 export async function readDocumentedTypes(): Promise<DocumentedTypes> {
   const api = new API({ cwd: process.cwd() })
   try {
-    const snapshot = await api.updateSnapshot({ openProjects: [resolve('scripts/reference/tsconfig.json')] })
+    const snapshot = await api.createSnapshot({ openProjects: [resolve('scripts/reference/tsconfig.json')] })
     const [project] = snapshot.getProjects()
     if (project === undefined) throw new Error('Cannot load scripts/reference/tsconfig.json')
     const read = async ([name, file]: [string, string]) => [name, await propertiesOf(project, file, name)]

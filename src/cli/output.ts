@@ -31,7 +31,7 @@ export function openOutput(): Write {
   return (text) => {
     const bytes = Buffer.from(text)
     try {
-      for (let written = 0; written < bytes.length; ) written += writeSync(stdout.fd, bytes, written)
+      for (let written = 0; written < bytes.length;) written += writeSync(stdout.fd, bytes, written)
     } catch (error) {
       throw cannotWrite(error)
     }

@@ -66,7 +66,7 @@ export class MessageReader {
 
   /** Throws FramingError. Do not call it again after that. */
   read(chunk: Buffer): void {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (this.#expects === 'length') this.#readLength(chunk[at++] as number)
       else if (this.#expects === 'comma') this.#readComma(chunk[at++] as number)
       else {

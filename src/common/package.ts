@@ -13,16 +13,10 @@ export const packageDirectory = dirname(manifestFile)
 export const programFile = join(packageDirectory, 'dist/main.js')
 export const dashboardFile = join(packageDirectory, 'dist/dashboard.html')
 
-/** `engines` has the form `^A || >=B`, which scripts/install.sh also reads. */
-const [oldLineFrom = '', laterLinesFrom = ''] = manifest.engines.node.match(/[\d.]+/g) ?? []
-const oldLine = Number.parseInt(oldLineFrom, 10)
+/** The oldest release of Node.js that works. `engines` has the form `>=N`, which scripts/install.sh also reads. */
+export const neededNode = manifest.engines.node.slice('>='.length)
 
-/** The oldest release that works in the line of this release of Node.js, or in a later line. */
-export function neededNode(release: string): string {
-  return Number.parseInt(release, 10) === oldLine ? oldLineFrom : laterLinesFrom
-}
-
-/** Compares releases such as 20.18.1. `localeCompare` could do it, but loads megabytes of data about languages. */
+/** Compares releases such as 26.1.0. `localeCompare` could do it, but loads megabytes of data about languages. */
 export function isOlder(release: string, other: string): boolean {
   const padded = (text: string) => text.replace(/\d+/g, (digits) => digits.padStart(8, '0'))
   return padded(release) < padded(other)

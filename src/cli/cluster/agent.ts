@@ -33,9 +33,7 @@ import { checkRuntimeOptions, setUpMachine } from './steps/set-up.ts'
 import { endHold, holdNode, runBackupUnit, startNode, turnOffNode, whyNodeIsNotReady } from './steps/unit.ts'
 
 export type AgentRequest =
-  | MachineAction
-  | ({ readonly type: 'report' } & ReportOptions)
-  | ({ readonly type: 'trial' } & SourceTrial)
+  MachineAction | ({ readonly type: 'report' } & ReportOptions) | ({ readonly type: 'trial' } & SourceTrial)
 
 /** Resolves with the exit code. */
 export async function runAgent([name = '', verb, ...given]: readonly string[]): Promise<number> {

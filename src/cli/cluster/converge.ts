@@ -102,7 +102,7 @@ async function observeAndPlan(
   isRepeat: boolean,
 ) {
   let seen = await machines.observe()
-  for (let looks = 1; ; ) {
+  for (let looks = 1; ;) {
     try {
       const planned = plan(seen, { trials, isRepeat })
       if ('stages' in planned) return { seen, plan: withoutHeldSecrets(planned, seen) }

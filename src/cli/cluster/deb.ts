@@ -37,7 +37,7 @@ export async function readDeb(path: string): Promise<Deb> {
   const packed = bytes.subarray(header.length, header.length + Number(size))
   const archive = gzip ? gunzipSync(packed) : packed
   const files = new Map<string, string>()
-  for (let at = 0; archive[at]; ) {
+  for (let at = 0; archive[at];) {
     const length = Math.abs(Number.parseInt(text(archive, at + 124, 12), 8))
     files.set(text(archive, at, 100), text(archive, at + 512, length))
     at += 512 * (1 + Math.ceil(length / 512))

@@ -164,7 +164,7 @@ export class RemoteMachines implements MachineAccess {
       await this.#upload(on, action.setup.package.path, action.setup.package.build)
     this.#secrets.learn(action)
     // The agent waits only for seconds, so that the lock of a killed command is soon free.
-    for (let told = '', endMs = performance.now() + waitMs; ; ) {
+    for (let told = '', endMs = performance.now() + waitMs; ;) {
       const reason = await this.#ask<string | null>(on, action)
       if (reason === null) return
       // The copy of a large backup may take any time.

@@ -19,7 +19,7 @@ export async function* listCommands(
   const start = after ?? (follow ? (await client.status()).commitIndex : 0)
   const end = follow ? null : (await client.status()).commitIndex
   let count = 0
-  for (let from = start; ; ) {
+  for (let from = start; ;) {
     try {
       for await (const command of end === null ? client.watch({ after: from }) : commandsBetween(client, from, end)) {
         const { index, term, timestamp, key } = command
@@ -40,7 +40,7 @@ export async function* listCommands(
 /** Rejects with CompactedError when the log no longer holds the next command. */
 export async function* commandsBetween(client: Client, after: number, last: number): AsyncGenerator<LoggedCommand> {
   // The node is asked at least once, so that it can refuse a position beyond its log.
-  for (let at = after; ; ) {
+  for (let at = after; ;) {
     const limit = Math.min(Math.max(last - at, 1), 1000)
     const { commands, through } = await client.readCommands({ after: at, limit })
     yield* commands.filter(({ index }) => index <= last)

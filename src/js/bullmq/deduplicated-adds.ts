@@ -63,7 +63,7 @@ async function addAll(queue: SidecarQueue, adds: readonly Add[]): Promise<void> 
       : (await queue.transact({ changes: unnamed.map(() => ({ drawNumber: queue.storeName })) })).results
   for (const [at, add] of unnamed.entries()) add.id = numbers[at]?.id
   let left = [...adds]
-  for (let round = 0; left.length > 0; ) {
+  for (let round = 0; left.length > 0;) {
     const independent = left.splice(0, countIndependent(left))
     const plans = await Promise.all(
       independent.map((add) => planAdd(queue, add).catch((error) => void add.reject(error))),

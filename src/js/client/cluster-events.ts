@@ -82,7 +82,7 @@ async function* ofOneConnection(caller: Caller, request: ApiRequest, signal: Abo
 
 /** Probes the node until it stops answering, or the signal aborts. Silence of the stream is normal for much longer. */
 async function whileAnswering(node: Endpoint, signal: AbortSignal): Promise<void> {
-  for (let answeredMs = nowMs(); ; ) {
+  for (let answeredMs = nowMs(); ;) {
     await pause(probeEveryMs)
     if (signal.aborted) return
     const askedMs = nowMs()

@@ -45,7 +45,7 @@ export class Connected {
 
   /** A call before the machine's first command would fail, and use up its key. */
   async #awaitBeginning({ timeoutMs = defaultTimeoutMs, signal }: ReadOptions): Promise<void> {
-    for (const deadlineMs = nowMs() + timeoutMs; nowMs() < deadlineMs; ) {
+    for (const deadlineMs = nowMs() + timeoutMs; nowMs() < deadlineMs;) {
       const limits = { timeoutMs: Math.ceil(deadlineMs - nowMs()) || 1, ...(signal && { signal }) }
       const { result } = await this.#client.propose<LogResult | null>(tick, limits)
       if (result === null) break

@@ -9,8 +9,7 @@ import { isObject } from './values.ts'
 type List = unknown[] | Uint8Array
 
 type Access =
-  | { readonly kind: 'none' | 'write' }
-  | { readonly kind: 'read'; saved: Map<List, ArrayLike<unknown>> | null }
+  { readonly kind: 'none' | 'write' } | { readonly kind: 'read'; saved: Map<List, ArrayLike<unknown>> | null }
 
 let access: Access = { kind: 'none' }
 

@@ -59,7 +59,7 @@ export class Watches {
 
   /** Checks the condition after each change. Resolves with whether it was true in time. */
   async until(isTrue: () => boolean, timeoutMs: number, signal?: AbortSignal): Promise<boolean> {
-    for (const deadlineMs = nowMs() + timeoutMs; !isTrue() && nowMs() < deadlineMs; ) {
+    for (const deadlineMs = nowMs() + timeoutMs; !isTrue() && nowMs() < deadlineMs;) {
       const { promise, resolve } = deferred()
       this.#waiting.add(resolve)
       await within(promise, deadlineMs - nowMs(), signal).finally(() => this.#waiting.delete(resolve))

@@ -58,7 +58,7 @@ export class Timers implements Iterable<Timer> {
   /** Like `due`, for the timers that wait for this queue. It ends at the first one that must wait for it again. */
   *waitingFor(queue: string): Generator<Timer> {
     const line = this.#byQueue.get(queue)
-    for (let last = -1; line?.first !== undefined && line.first.number !== last; ) {
+    for (let last = -1; line?.first !== undefined && line.first.number !== last;) {
       last = line.first.number
       yield line.first
     }

@@ -83,7 +83,7 @@ export function valueEnd(bytes: Uint8Array, start: number, maxDepth: number): nu
   let close = 0
   let outer: number[] | undefined
   let depth = 0
-  for (let at = start; ; ) {
+  for (let at = start; ;) {
     if (close === closeBrace) at = nameEnd(bytes, at)
     if (at < 0) return at
     if (byteAt(bytes, at) <= space) at = spaceEnd(bytes, at)

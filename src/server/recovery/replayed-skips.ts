@@ -30,7 +30,7 @@ export function withLaterSkips({ copy, skips: replayed }: Replayed, lastIndex: n
  * while a command blocked delivery does not know of that command's skip.
  */
 export function passSkipped(command: number, record: ListenerRecord, skips: Replayed['skips']): number {
-  for (let position = command; ; ) {
+  for (let position = command; ;) {
     const before = skips.get(position)?.after ?? lastUnskipped(record, position)
     if (before >= position) return position
     position = before

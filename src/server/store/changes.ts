@@ -45,7 +45,7 @@ export class Changes {
   after(index: number): readonly Change[] | null {
     if (index < this.#since) return null
     let low = 0
-    for (let high = this.#changes.length; low < high; ) {
+    for (let high = this.#changes.length; low < high;) {
       const middle = (low + high) >>> 1
       if ((this.#changes[middle] as Change).index <= index) low = middle + 1
       else high = middle

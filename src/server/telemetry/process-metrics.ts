@@ -1,7 +1,7 @@
 // The usual metrics of a Node.js process. prom-client measures the delay of the event loop 100 times per second, which
 // would be most of the CPU time of an idle node. So this file measures it less often, under the same names.
 
-import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
+import { type ELDHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
 import { collectDefaultMetrics, Gauge, type Registry } from 'prom-client'
 
 const sampleEveryMs = 500
@@ -9,7 +9,7 @@ const sampleEveryMs = 500
 const usualIntervalMs = 10
 const neverMs = 2 ** 31 - 1
 
-const delays: Readonly<Record<string, (histogram: IntervalHistogram) => number>> = {
+const delays: Readonly<Record<string, (histogram: ELDHistogram) => number>> = {
   min: ({ min }) => min,
   max: ({ max }) => max,
   mean: ({ mean }) => mean,

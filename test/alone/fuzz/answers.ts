@@ -24,7 +24,7 @@ const timeoutMs = 60_000
 const patienceTurns = 5_000_000
 
 export async function run({ inputs, seed, progress }: FuzzOptions): Promise<void> {
-  for (let done = 0; done < inputs; ) {
+  for (let done = 0; done < inputs;) {
     const before = done
     done += await runNode({
       inputs: Math.min(answersPerNode, inputs - before),

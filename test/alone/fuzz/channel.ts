@@ -71,7 +71,7 @@ async function tryInput({ hostname, port }: URL, seed: number): Promise<void> {
   const closed = new Promise((resolve) => socket.on('close', resolve).on('error', () => {}))
   socket.write(upgrade)
   await once(socket, 'data')
-  socket.on('data', (chunk) => answers.push(chunk)).setTimeout(lingerMs, () => socket.destroy())
+  socket.on('data', (chunk: Buffer) => answers.push(chunk)).setTimeout(lingerMs, () => socket.destroy())
   for (const piece of pieces) await new Promise((resolve) => socket.write(piece, resolve))
   await closed
   const defect = readAll(answers).find((read) => /^(error|begin .*"status":500)/.test(read))

@@ -34,7 +34,7 @@ export async function run({ inputs, seed, progress }: FuzzOptions): Promise<void
   const bench = new Bench()
   const nodes = [await bench.node('a'), await bench.node('a', { security: unprotected })] as const
   const packets = new Packets(random, await beginningOfTls(bench))
-  for (let done = 0; done < inputs; ) {
+  for (let done = 0; done < inputs;) {
     const batch = Math.min(connectionsAtOnce, inputs - done)
     await Promise.all(Array.from({ length: batch }, () => attack(random.pick(nodes), packets, random)))
     if (Math.floor((done + batch) / inputsPerMember) > Math.floor(done / inputsPerMember))

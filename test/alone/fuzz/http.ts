@@ -22,7 +22,7 @@ const pollMs = 20
 export async function run({ inputs, seed, progress }: FuzzOptions): Promise<void> {
   const url = await startNode()
   const routes = routesOf((await (await fetch(`${url}/openapi.json`)).json()) as Parameters<typeof routesOf>[0])
-  for (let done = 0; done < inputs; ) {
+  for (let done = 0; done < inputs;) {
     const seeds = Array.from({ length: connectionsAtOnce }, (_, at) => seed + done + at * requestsPerConnection)
     const session = await openSession(url)
     await exchange(new URL(url), routes, session.id, seeds)

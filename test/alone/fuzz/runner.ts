@@ -29,5 +29,5 @@ export async function runTarget([name, inputs, seed]: readonly string[]): Promis
     console.error(error)
     process.exit(1)
   }
-  process.disconnect()
+  process.disconnect?.()
 }

@@ -218,7 +218,7 @@ class SlowDisks {
 
   runUntil(what: string, withinMs: number, condition: () => boolean): void {
     const { clock } = this.#cluster
-    for (const untilMs = clock.nowMs + withinMs; !condition(); ) {
+    for (const untilMs = clock.nowMs + withinMs; !condition();) {
       assert(clock.nowMs < untilMs, `Waited ${withinMs} ms for ${what}`)
       this.#cluster.advance(10)
       this.#cluster.tickAll()

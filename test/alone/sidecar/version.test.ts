@@ -8,9 +8,7 @@ test('releases are compared by their numbers, not by their digits', () => {
     assert.ok(!isOlder(release, '20.18.1'), release)
 })
 
-test('Node.js 21 to 22.5 are too old, although Node.js 20.18.1 is not', () => {
-  const works = (release: string) => !isOlder(release, neededNode(release))
-  for (const release of ['18.20.4', '20.18.0', '21.0.0', '21.7.3', '22.5.1']) assert.ok(!works(release), release)
-  for (const release of ['20.18.1', '20.20.2', '22.6.0', '22.10.0', '23.0.0', '100.0.0'])
-    assert.ok(works(release), release)
+test('Node.js 26 and later work, and earlier ones are too old', () => {
+  const works = (release: string) => !isOlder(release, neededNode)
+  assert.deepEqual(['20.20.2', '25.9.0', '26.0.0', '100.0.0'].map(works), [false, false, true, true])
 })

@@ -34,7 +34,7 @@ async function written() {
   await opened.save(entries(5, 5, 1))
   const bytes = machine.files().get(path) as Buffer
   const offsets = new Map<number, number>()
-  for (let batch = 32, index = 1; index <= 5; ) {
+  for (let batch = 32, index = 1; index <= 5;) {
     let at = batch + 48
     for (
       const end = batch + 48 + bytes.readUInt32LE(batch + 28);

@@ -101,7 +101,7 @@ export class Stage {
     command: TableCommand,
     isWanted: () => boolean,
   ): Promise<Answer> {
-    for (let timeoutMs = requestTimeoutMs; isWanted(); ) {
+    for (let timeoutMs = requestTimeoutMs; isWanted();) {
       const [answer] = await this.propose(member, [storeCommand(command)], timeoutMs)
       if (this.isHealed && answer instanceof ProposalError && answer.code === 'commit-timeout') timeoutMs *= 2
       await this.sleep(isApplied(answer) ? 1 : 400, owner)

@@ -129,7 +129,7 @@ export class Deviation {
     while (this.#isRepairing) await this.#requests.pause(20)
     for (const member of core)
       while (isRepaired(member) && !(await this.#repair(member, core))) await this.#requests.pause(20)
-    for (let count = 0; count < 3; ) {
+    for (let count = 0; count < 3;) {
       // The right instances may be away, or become copies of a wrong one meanwhile. No node takes a command then, until
       // the operator accepts.
       if (core.every(({ id }) => application.of(id).finding?.isSetAside)) {

@@ -162,7 +162,7 @@ class History {
   /** Starts stopped nodes as a supervisor does, and lets the checker look. */
   #pass(forMs: number, isOver: () => boolean | undefined = () => false): void {
     const { world, members } = this.#site
-    for (const endMs = world.nowMs + forMs; world.nowMs < endMs && world.violation === null; ) {
+    for (const endMs = world.nowMs + forMs; world.nowMs < endMs && world.violation === null;) {
       for (const member of members) if (!member.isOff) member.start()
       world.run(world.nowMs + lookEveryMs, () => false)
       this.checker.look()

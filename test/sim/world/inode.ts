@@ -112,7 +112,7 @@ export class Inode {
   loseSectors(keeps: (position: number) => boolean): void {
     for (const write of this.#pending) {
       const end = write.position + write.length
-      for (let from = write.position; from < end; ) {
+      for (let from = write.position; from < end;) {
         const to = Math.min((Math.floor(from / sectorBytes) + 1) * sectorBytes, end)
         if (keeps(from)) put(this.durable, write, from, to)
         from = to

@@ -36,7 +36,7 @@ export function logIdentityOf(disk: SimDisk, directory: string): LogIdentity | n
 
 export function* batchesOf({ inode, number }: SegmentFile, identity: LogIdentity): Generator<BatchHeader> {
   const { bytes } = inode.durable
-  for (let offset = segmentHeaderBytes; ; ) {
+  for (let offset = segmentHeaderBytes; ;) {
     const header = batchHeaderAt(bytes, identity, { segment: number, offset })
     if (header === null) return
     yield header

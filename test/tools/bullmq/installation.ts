@@ -79,7 +79,7 @@ async function fill(directory: string, bullmq: string, programs: readonly string
     packages: 'external',
     format: 'esm',
     platform: 'node',
-    target: 'node20.18',
+    target: 'node26',
     tsconfigRaw: { compilerOptions: { experimentalDecorators: true } },
   })
 }

@@ -118,7 +118,7 @@ export async function missingOn(
 
 async function itemsOn(apiUrl: string, consistency: 'linearizable' | 'local'): Promise<ReadonlyMap<string, Item>> {
   const items = new Map<string, Item>()
-  for (let after: string | null = ''; after !== null; ) {
+  for (let after: string | null = ''; after !== null;) {
     const query: string = new URLSearchParams({
       consistency,
       limit: '1000',

@@ -62,7 +62,7 @@ export class NodeProxy {
     this.#sockets.push(client.setNoDelay(), node.setNoDelay())
     let losesAnswer = false
     let request = ''
-    client.on('data', (chunk) => {
+    client.on('data', (chunk: Buffer) => {
       if (client.writableEnded) return
       this.sent += chunk
       if (/^[A-Z]+ \//.test(String(chunk))) request = String(chunk)
@@ -81,7 +81,7 @@ export class NodeProxy {
       const asksForChannel = String(chunk).startsWith('GET /v1/channel ')
       node.write(asksForChannel ? String(chunk).replace(/^upgrade: .*\r\n/im, '') : chunk)
     })
-    node.on('data', (chunk) => {
+    node.on('data', (chunk: Buffer) => {
       this.received += chunk
       if (losesAnswer) client.destroy()
       else if (!this.isSilent && !this.silences?.test(request))

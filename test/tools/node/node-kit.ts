@@ -210,7 +210,7 @@ export class NodeKit {
 
   /** Lets time pass while these followers answer every heartbeat. */
   async advanceAnswered(ms: number, ...ids: readonly NodeId[]): Promise<void> {
-    for (const untilMs = this.clock.nowMs + ms; this.clock.nowMs < untilMs; ) {
+    for (const untilMs = this.clock.nowMs + ms; this.clock.nowMs < untilMs;) {
       await this.advance(Math.min(tickMs, untilMs - this.clock.nowMs))
       await this.answer(...ids)
     }

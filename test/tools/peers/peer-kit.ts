@@ -269,7 +269,7 @@ export class HandPeer {
       if (fields.type < 2) this.greetings.push(decodeGreeting(fields, body))
       else this.frames.push({ type: fields.type, header: Uint8Array.from(header), body })
     })
-    socket.on('data', (chunk) => parser.push(chunk))
+    socket.on('data', (chunk: Buffer) => parser.push(chunk))
     socket.on('close', () => {
       this.ended = true
     })
@@ -326,7 +326,7 @@ export class ProxiedLink {
       if (greeting.type === 'hello') this.channel = greeting.hello.channel
       parser.stop()
     })
-    caller.on('data', (chunk) => parser.push(chunk))
+    caller.on('data', (chunk: Buffer) => parser.push(chunk))
     for (const [from, to] of [
       [caller, callee],
       [callee, caller],

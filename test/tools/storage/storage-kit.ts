@@ -224,7 +224,7 @@ async function textOf(parts: AsyncIterable<Uint8Array>): Promise<string> {
 /** Every entry that the storage holds. */
 export async function readAll(storage: DurableStorage, lastIndex = storage.recovered.lastIndex): Promise<Entry[]> {
   const list: Entry[] = []
-  for (let from = storage.recovered.base.index + 1; from <= lastIndex; ) {
+  for (let from = storage.recovered.base.index + 1; from <= lastIndex;) {
     const more = await storage.read(from, lastIndex, 10_000)
     if (more.length === 0) break
     list.push(...more)

@@ -44,7 +44,7 @@ export async function* pagesOf(queue: SidecarQueue, sections: readonly Section[]
   const limit = String(Math.min(size, maxPerPage))
   for (const section of sections) {
     let page = await readPage(queue, { ...section, limit, count: 'true' })
-    for (let left = page.count ?? 0; ; ) {
+    for (let left = page.count ?? 0; ;) {
       yield page.jobs.slice(0, left)
       left -= page.jobs.length
       if (left <= 0 || page.next === null) break

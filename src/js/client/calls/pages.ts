@@ -21,7 +21,7 @@ export async function* itemsOf<Item, Options extends PageOptions>(
   options: Options | undefined,
   places: Places<Options>,
 ): AsyncGenerator<Item, void, undefined> {
-  for (let next = options; ; ) {
+  for (let next = options; ;) {
     const page: Record<string, unknown> = await caller.call(name, target, next, { ...places, after: '?after' })
     yield* page[field] as readonly Item[]
     if (typeof page.next !== 'string') return

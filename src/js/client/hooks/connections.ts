@@ -72,7 +72,7 @@ function closeIdle(server: Server): void {
 }
 
 /** Null for requests that did not come through a server of node:http, such as those of a test. */
-function serverOf(socket: Socket & { readonly server?: Server }): Server | null {
-  const { server } = socket
+function serverOf(socket: Socket): Server | null {
+  const server = socket.server as Server | null
   return typeof server?.closeIdleConnections === 'function' ? server : null
 }

@@ -161,7 +161,7 @@ export function manyJobsOf<Data, Result>(caller: Caller, path: string): ManyJobs
         ...filters,
         order: '?order',
       })
-      for (let more = {}; ; ) {
+      for (let more = {}; ;) {
         const { jobs, next } = await readPage(request, more, options)
         yield* jobs
         if (typeof next !== 'string') return

@@ -35,10 +35,7 @@ export interface Suspension {
 
 /** The outcome of an attempt. For `done`, `line` is the JSON of the transaction that finishes the job. */
 export type RunResult =
-  | { readonly kind: 'done'; readonly line: string }
-  | FailedOutcome
-  | Suspension
-  | { readonly kind: 'released' }
+  { readonly kind: 'done'; readonly line: string } | FailedOutcome | Suspension | { readonly kind: 'released' }
 
 /** Length to which an error is cut when the sidecar's MAX_COMMAND_BYTES is too small for the whole error. */
 export const shortErrorLength = 100

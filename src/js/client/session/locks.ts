@@ -101,7 +101,7 @@ export class SessionLocks {
     this.#session.enter()
     try {
       // After the wait, one more claim asks without waiting. Its refusal names the holder.
-      for (let isLast = waitMs === 0; ; ) {
+      for (let isLast = waitMs === 0; ;) {
         signal?.throwIfAborted()
         const claim = this.#claim(lock, !isLast)
         try {

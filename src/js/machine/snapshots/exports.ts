@@ -43,7 +43,7 @@ export class Exports {
     const heldBytes = isLargeAndFit ? 1 : firstBytes
     const first: Buffer[] = []
     try {
-      for (let sizeBytes = 0; sizeBytes < heldBytes || this.#hasBrokenOff; ) {
+      for (let sizeBytes = 0; sizeBytes < heldBytes || this.#hasBrokenOff;) {
         const { done, value } = await slices.next()
         if (done) break
         first.push(value)

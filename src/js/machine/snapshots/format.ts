@@ -23,9 +23,7 @@ import { portionLength, writeTape } from './state-writer.ts'
 import type { Tape } from './tape.ts'
 
 type Row =
-  | ['timer', string, number, string, string, string?]
-  | ['outbox', string, Mark, boolean, string]
-  | ['job', string]
+  ['timer', string, number, string, string, string?] | ['outbox', string, Mark, boolean, string] | ['job', string]
 
 const formats = { plain: 1, atomic: 2, freed: 3 } as const
 const stateStart = '["state",'
@@ -150,7 +148,7 @@ export function readContents(bytes: Buffer): Contents | null {
 }
 
 function* rowsIn(lines: Buffer): Generator<Row> {
-  for (let start = 0; start < lines.length; ) {
+  for (let start = 0; start < lines.length;) {
     const end = lines.indexOf(lineEnd, start)
     yield JSON.parse(lines.toString('utf8', start, end))
     start = end + 1

@@ -32,7 +32,7 @@ export class TextSearch {
   /** Yields for each piece of the text whether it has a match. */
   *within(text: string, isJson: boolean): Generator<boolean, void, undefined> {
     let before = ''
-    for (let start = 0; start < text.length; ) {
+    for (let start = 0; start < text.length;) {
       const end = endOfPiece(text, start)
       const own = text.slice(start, end)
       const piece = before + (isJson ? withoutEscapes(own) : own)

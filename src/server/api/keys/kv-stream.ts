@@ -88,7 +88,7 @@ export function openKeys(node: Node, prefix: string, lastId: number | null): Nex
   function nextEvents(feed: Feed) {
     const parts: Buffer[] = []
     let end = position
-    for (let length = 0; length < portionBytes && !isCurrent(end); ) {
+    for (let length = 0; length < portionBytes && !isCurrent(end);) {
       const { events, through, sentKey } = feed.after(node.store, end)
       parts.push(events)
       length += events.length

@@ -20,7 +20,7 @@ export async function oldestStart(source: ListenerSource, commitIndex: number): 
   const [first] = (await kept?.read(0, 0)) ?? []
   if (first !== undefined) return { index: first.index, position: first.index }
   if (commandBeforeLog !== null) return { index: firstIndex - 1, position: commandBeforeLog }
-  for (let from = firstIndex; from <= commitIndex; ) {
+  for (let from = firstIndex; from <= commitIndex;) {
     const entries = await source.read(from, commitIndex, maxReadBytes)
     const command = entries.find(isCommand)
     if (command !== undefined) return { index: command.index, position: command.index }
@@ -48,7 +48,7 @@ export function mayHideGap({ index, position }: Start, { beginning }: ListenerSo
 export async function startAt(source: ListenerSource, index: number): Promise<Start | null> {
   for (let through = index; through >= source.firstIndex; through -= entriesPerStep) {
     let position = 0
-    for (let from = Math.max(through - entriesPerStep + 1, source.firstIndex); from <= through; ) {
+    for (let from = Math.max(through - entriesPerStep + 1, source.firstIndex); from <= through;) {
       const entries = await source.read(from, through, maxReadBytes)
       // The log was compacted meanwhile. A removed entry may have been a later command than the one found so far.
       if (entries.length === 0 && from < source.firstIndex) position = 0

@@ -247,7 +247,7 @@ export class SnapshotTaker implements Duty {
     const { accidents } = this.#core.options.storage
     // The newest snapshot may have been shortened since its last check.
     if (accidents) await accidents.checkAll()
-    for (let polls = 0; ; ) {
+    for (let polls = 0; ;) {
       this.#mustGoOn()
       const { newestSnapshot, isNewestSnapshotDestroyed } = this.#core.options.storage
       if (newestSnapshot !== null && newestSnapshot.lastIncluded.index >= wanted && !isNewestSnapshotDestroyed)

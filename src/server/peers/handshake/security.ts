@@ -33,9 +33,7 @@ export interface Certificate {
 
 /** Proof that a node is a member. A node has both kinds while its cluster changes from one to the other. */
 export type Credentials =
-  | Secrets
-  | Certificate
-  | { readonly kind: 'both'; readonly secret: Secrets; readonly certificate: Certificate }
+  Secrets | Certificate | { readonly kind: 'both'; readonly secret: Secrets; readonly certificate: Certificate }
 
 export interface SecurityOptions {
   /** The shared secret or certificate for TLS between nodes. Null when the links are not protected. */

@@ -76,7 +76,7 @@ export class Link {
     this.#maxSilentMs = maxSilentMs
     this.#parser = new FrameParser(maxHandshakeBytes, (header, body) => this.#frame(header, body))
     settings.track(socket)
-    socket.on('data', (chunk) => this.#read(chunk))
+    socket.on('data', (chunk: Buffer) => this.#read(chunk))
     socket.on('end', () => this.end({ cause: 'closed', code: null, sentence: 'the other end closed it' }))
     socket.on('error', (error: NodeJS.ErrnoException) => {
       if (this.#phase === 'greeting' && answersWithoutTls.test(error.message))

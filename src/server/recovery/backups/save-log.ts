@@ -91,7 +91,7 @@ async function findEnd({ disk, read }: Reader, backup: ListedBackup, files: read
 async function savePages(saving: Omit<LogSaving, 'read'> & Reader, backup: ListedBackup, start: Page): Promise<number> {
   const { through } = start
   let count = 0
-  for (let page = start; ; ) {
+  for (let page = start; ;) {
     const [first, last = first] = page.ends as [Entry, Entry?]
     if (page.ends.length > 1) {
       await saving.makeRoom(page.records.length, backup)
@@ -109,7 +109,7 @@ async function savePages(saving: Omit<LogSaving, 'read'> & Reader, backup: Liste
 /** Checks all records, and returns the first and the last entry. Keeping the others would make the heap grow. */
 function endsOf(records: Uint8Array): readonly Entry[] {
   const ends: Entry[] = []
-  for (let offset = 0; offset < records.length; ) {
+  for (let offset = 0; offset < records.length;) {
     const entry = decodeRecordAt(records, offset)
     ends[offset === 0 ? 0 : 1] = entry
     offset += entry.record.length

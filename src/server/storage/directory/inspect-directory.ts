@@ -208,7 +208,7 @@ export async function* entriesOf(
   if (contents === null || contents.base === null) return
   const reader = new LogReader(disk, directory, contents.index)
   const last = Math.min(through, contents.lastIndex)
-  for (let next = Math.max(from, contents.base.index + 1); next <= last; ) {
+  for (let next = Math.max(from, contents.base.index + 1); next <= last;) {
     const entries = await reader.read(next, last, readBytes)
     if (entries.length === 0) return
     yield* entries

@@ -38,7 +38,7 @@ export class LogReader {
   async read(from: number, through: number, maxBytes: number): Promise<Entry[]> {
     const entries: Entry[] = []
     let bytes = 0
-    for (let index = from; index <= through && (bytes < maxBytes || bytes === 0); ) {
+    for (let index = from; index <= through && (bytes < maxBytes || bytes === 0);) {
       const run = this.#run(index, through, maxBytes - bytes)
       if (run === null) break
       const read = await this.#readRun(run).catch((error: unknown) => {

@@ -140,7 +140,7 @@ export class Log {
    * from that index on stay unreadable.
    */
   async append(entries: readonly Entry[], replacedFrom: () => number): Promise<void> {
-    for (let from = 0; from < entries.length; ) {
+    for (let from = 0; from < entries.length;) {
       const through = batchEnd(entries, from)
       const first = (entries[from] as Entry).index
       if (isErasure(entries[from] as Entry)) await this.beginSegment()

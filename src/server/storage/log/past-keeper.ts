@@ -255,7 +255,7 @@ export function readSegmentHead(
     await file.read(bytes, 0)
     const sizeBytes = await file.size()
     let baseIndex: number | null = null
-    for (let offset = segmentHeaderBytes; offset < headBytes; ) {
+    for (let offset = segmentHeaderBytes; offset < headBytes;) {
       const batch = batchHeaderAt(bytes, identity, { segment, offset })
       if (batch === null) break
       offset += batchHeaderBytes

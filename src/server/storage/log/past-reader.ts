@@ -64,7 +64,7 @@ function scan({ disk, directory, identity }: Source, segment: number, page: Page
       window = buffer.subarray(0, await file.read(buffer, offset))
       windowOffset = offset
     }
-    for (let offset = segmentHeaderBytes; ; ) {
+    for (let offset = segmentHeaderBytes; ;) {
       if (offset + batchHeaderBytes > windowOffset + window.length) await read(offset, batchHeaderBytes)
       const skipped = bytesToSkip(window, offset - windowOffset, page.next)
       offset += skipped

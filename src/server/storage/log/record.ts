@@ -187,7 +187,7 @@ function asciiOrNull(record: Buffer, from: number, end: number): string | null {
 export function decodeRecords(bytes: Uint8Array): Entry[] {
   const buffer = asBuffer(bytes)
   const entries: Entry[] = []
-  for (let offset = 0; offset < buffer.length; ) {
+  for (let offset = 0; offset < buffer.length;) {
     const entry = decode(buffer, offset)
     entries.push(entry)
     offset += entry.record.length

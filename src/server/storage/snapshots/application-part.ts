@@ -234,7 +234,7 @@ export async function* decodeCommands(bytes: AsyncIterable<Uint8Array>, through:
   let rest: Buffer = Buffer.alloc(0)
   async function fill(wantedBytes: number): Promise<void> {
     const pieces: Uint8Array[] = [rest]
-    for (let size = rest.length; size < wantedBytes; ) {
+    for (let size = rest.length; size < wantedBytes;) {
       const { done, value } = await chunks.next()
       if (done === true) throw invalid(`it ends before command ${through}`)
       pieces.push(value)
@@ -242,7 +242,7 @@ export async function* decodeCommands(bytes: AsyncIterable<Uint8Array>, through:
     }
     rest = Buffer.concat(pieces)
   }
-  for (let index = 0; index < through; ) {
+  for (let index = 0; index < through;) {
     if (rest.length < recordHeaderBytes) await fill(recordHeaderBytes)
     const size = Math.min(rest.readUInt32LE(4), maxRecordBytes)
     if (rest.length < size) await fill(size)

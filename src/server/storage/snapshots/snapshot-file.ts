@@ -166,7 +166,7 @@ export class SnapshotEncoder {
   }
 
   *#fill(bytes: Uint8Array): Generator<Uint8Array> {
-    for (let from = 0; from < bytes.length; ) {
+    for (let from = 0; from < bytes.length;) {
       const some = bytes.subarray(from, from + this.#chunk.length - this.#filled)
       this.#chunk.set(some, this.#filled)
       this.#filled += some.length
@@ -238,7 +238,7 @@ export class SnapshotVerifier {
   }
 
   push(bytes: Uint8Array): void {
-    for (let from = 0; from < bytes.length; ) {
+    for (let from = 0; from < bytes.length;) {
       if (this.#verified !== null) throw this.#damaged('More bytes follow its end.')
       const some = bytes.subarray(from, from + this.#part.length - this.#filled)
       this.#part.set(some, this.#filled)
@@ -280,7 +280,7 @@ export class SnapshotVerifier {
     checksum = crc32(head, checksum)
     const storeOffset = snapshotHeaderBytes + headBytes
     let applicationOffset: number | null = null
-    for (this.#offset = storeOffset; ; ) {
+    for (this.#offset = storeOffset; ;) {
       const chunkHead = yield chunkHeadBytes
       const { contentBytes, section } = chunkAt(chunkHead, this.#offset)
       if (section !== 'store') applicationOffset ??= this.#offset

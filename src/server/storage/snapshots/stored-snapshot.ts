@@ -51,7 +51,7 @@ export function readSnapshotHead(disk: ReadOnlyDisk, path: string): Promise<Snap
 async function verifyFile(file: Pick<ReadOnlyFile, 'read'>, cluster: string | null): Promise<VerifiedSnapshot> {
   const verifier = new SnapshotVerifier(cluster)
   const buffer = Buffer.allocUnsafeSlow(readBytes)
-  for (let position = 0; ; ) {
+  for (let position = 0; ;) {
     const count = await file.read(buffer, position)
     verifier.push(buffer.subarray(0, count))
     position += count
@@ -115,7 +115,7 @@ export class OpenSnapshot implements StoredSnapshot {
     // The application's chunks go to a socket, which may still need one while the next is read.
     const reused =
       wanted === 'store' ? Buffer.allocUnsafeSlow(Math.min(to - from, chunkHeadBytes + maxChunkBytes)) : null
-    for (let offset = from; offset < to; ) {
+    for (let offset = from; offset < to;) {
       const head = await this.#readAll(offset, chunkHeadBytes)
       const { contentBytes, section } = this.#check(offset, () => chunkAt(head, offset))
       const chunk = await this.#readAll(offset, chunkHeadBytes + contentBytes, reused)

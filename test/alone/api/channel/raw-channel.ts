@@ -38,7 +38,7 @@ export async function openChannel(t: TestContext, port: number, headers: Record<
     end: () => messages.push({ ...head, text: Buffer.concat(parts).toString(), chunk }),
   })
   socket.on('error', () => {})
-  socket.on('data', (bytes) => {
+  socket.on('data', (bytes: Buffer) => {
     chunk++
     reader.read(bytes)
   })

@@ -23,10 +23,10 @@ export function withChecksums(name: string, bytes: Buffer): Buffer {
 
 function sealSegment(bytes: Buffer): void {
   seal(bytes, 28, 0, 28)
-  for (let offset = segmentHeaderBytes; offset + batchHeaderBytes < bytes.length; ) {
+  for (let offset = segmentHeaderBytes; offset + batchHeaderBytes < bytes.length;) {
     const end = offset + batchHeaderBytes + bytes.readUInt32LE(offset + 28)
     if (end > bytes.length || bytes.readUInt32LE(offset) === 0) return
-    for (let record = offset + batchHeaderBytes; record + 8 < end; ) {
+    for (let record = offset + batchHeaderBytes; record + 8 < end;) {
       const size = bytes.readUInt32LE(record + 4)
       if (size < 8 || record + size > end) break
       seal(bytes, record, record + 4, record + size)
@@ -55,7 +55,7 @@ function sealSnapshot(bytes: Buffer): void {
 }
 
 function sealLogFile(bytes: Buffer): void {
-  for (let record = logFileHeaderBytes; record + 8 < bytes.length; ) {
+  for (let record = logFileHeaderBytes; record + 8 < bytes.length;) {
     const size = bytes.readUInt32LE(record + 4)
     if (size < 8 || record + size > bytes.length) break
     seal(bytes, record, record + 4, record + size)

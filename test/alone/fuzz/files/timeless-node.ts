@@ -37,8 +37,8 @@ export class TimelessNode {
       isSettled = true
     }
     promise.then(settled, settled)
-    for (const untilMs = this.#clock.nowMs + 10 * electionMs; this.#clock.nowMs < untilMs; ) {
-      for (let idle = 0; idle < 3; ) {
+    for (const untilMs = this.#clock.nowMs + 10 * electionMs; this.#clock.nowMs < untilMs;) {
+      for (let idle = 0; idle < 3;) {
         await turn()
         idle = this.#clock.turn() ? 0 : idle + 1
         if (isSettled || this.failures.length > 0) return true

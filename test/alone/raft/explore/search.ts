@@ -53,7 +53,7 @@ export function search(cluster: Cluster, maxStates: number, visit?: (state: Stat
   }
 
   // Each level holds the new states that are one step further from the start.
-  for (let level: (State | null)[] = [null]; level.length > 0; ) {
+  for (let level: (State | null)[] = [null]; level.length > 0;) {
     const nextLevel: State[] = []
     for (const previous of level) {
       for (const state of previous === null ? [start] : cluster.successors(previous)) {

@@ -162,7 +162,7 @@ export class Invariants implements Watcher {
       return
     }
     for (let index = Math.max(leader.raft.log.base.index, 1); index <= message.matchIndex; index++) {
-      const term = leader.raft.log.termAt(index)
+      const term: number | null = leader.raft.log.termAt(index)
       assert(
         term !== null && node.disk.holds({ index, term }),
         `${what}, but entry ${index} is of term ${node.disk.termAt(index)} on disk, not ${term}`,

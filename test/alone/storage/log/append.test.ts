@@ -79,7 +79,7 @@ for (const [name, makeDisk] of [
     assert.deepEqual(await storage.read(300, 999, 1), list.slice(299))
     assert.deepEqual(await storage.read(301, 999, 1), [])
     for (const maxBytes of [1, 145, 146, 147, 292, 1000, 5000]) {
-      for (let from = 1; from <= 300; ) {
+      for (let from = 1; from <= 300;) {
         const read = await storage.read(from, 300, maxBytes)
         assert.deepEqual(read, list.slice(from - 1, from - 1 + read.length))
         const bytes = read.reduce((sum, { record }) => sum + record.length, 0)

@@ -122,7 +122,7 @@ async function readTogether(keys: readonly string[], timeoutMs: number): Promise
 async function sendCommand(): Promise<void> {
   const command = newId()
   const key = random.chance(0.5) ? { key: command } : null
-  for (let isWanted = true; isWanted && !quiet.signal.aborted; ) {
+  for (let isWanted = true; isWanted && !quiet.signal.aborted;) {
     const answer = await propose(raft, command, key ?? {})
     isWanted = key !== null && random.chance(answer === undefined ? 0.8 : 0.2)
   }

@@ -35,7 +35,7 @@ function storeOf(file: Buffer) {
     verifier.push(file)
     const { metadata, storeOffset, applicationOffset } = verifier.end()
     const chunks: Uint8Array[] = []
-    for (let offset = storeOffset; offset < applicationOffset; ) {
+    for (let offset = storeOffset; offset < applicationOffset;) {
       const end = offset + chunkHeadBytes + chunkAt(file.subarray(offset), offset).contentBytes
       chunks.push(chunkContent(file.subarray(offset, end), offset))
       offset = end

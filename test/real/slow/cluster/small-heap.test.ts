@@ -25,7 +25,7 @@ test('a backlog ends in store-full by default, and a limit that does not fit the
 
   await until('the limit', async () => (await cluster.status('n1'))?.store?.maxBytes)
   const request = { method: 'POST', headers: { 'content-type': 'application/x-ndjson' }, body: jobs }
-  for (let answer = ''; !answer.includes('store-full'); )
+  for (let answer = ''; !answer.includes('store-full');)
     answer = await (await fetch(`${node.apiUrl}/v1/jobs/mails`, request)).text()
   assert.deepEqual([await hasProblem('store-full'), await hasProblem('heap-small'), hasWarned()], [true, false, false])
   const { sizeBytes } = (await cluster.status('n1'))?.store ?? assert.fail()

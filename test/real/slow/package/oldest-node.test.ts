@@ -60,7 +60,7 @@ describe('old releases of Node.js', {
 }, () => {
   for (const release of releases) {
     const runtime = join(folder, release, 'bin/node')
-    if (isOlder(release, neededNode(release)))
+    if (isOlder(release, neededNode))
       it(`Node.js ${release} says that it is too old, before it misses an export`, () =>
         assert.rejects(promisify(execFile)(runtime, [sidecarProgram, 'run']), {
           code: 78,

@@ -82,7 +82,7 @@ export const interruptions: Readonly<Record<string, Group>> = Object.fromEntries
 async function killAfterEachStep(world: World, operation: Operation, aftermath: Aftermath): Promise<void> {
   await world.install(operation.setUp)
   let isKilled = true
-  for (let step = Number(process.env.FIRST_KILL ?? 1); isKilled; )
+  for (let step = Number(process.env.FIRST_KILL ?? 1); isKilled;)
     await world.step(`Kill after step ${step}`, async () => {
       const clusterId = await clusterIdOf(world)
       const { command, check } = await operation.prepare(world)

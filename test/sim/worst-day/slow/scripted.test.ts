@@ -97,7 +97,7 @@ test('a watch reads one command at a time through the unsure ends of two recover
       traffic.catchUp()
     }
     const indexes: number[] = []
-    for (let after = 0; after < day.era.lastIndex; ) {
+    for (let after = 0; after < day.era.lastIndex;) {
       const { commands, through } = day.result(day.node.readCommitted(after, 1, 100_000))
       indexes.push(...commands.map(({ index }) => index))
       after = through

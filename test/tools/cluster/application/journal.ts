@@ -148,7 +148,7 @@ function effectOf({ index, term, timestamp, key, command }: Delivered, previous:
 
 function writeWhole(file: number, text: string): void {
   const bytes = Buffer.from(text)
-  for (let written = 0; written < bytes.length; ) written += writeSync(file, bytes, written)
+  for (let written = 0; written < bytes.length;) written += writeSync(file, bytes, written)
 }
 
 function syncDirectory(path: string): void {

@@ -128,7 +128,7 @@ async function addAndCheck(
 
 /** Waits until the queue has only completed jobs. */
 async function completedJobs(queue: BullQueue): Promise<Job<number, Result>[]> {
-  for (let before = -1, open = 1; open > 0; ) {
+  for (let before = -1, open = 1; open > 0;) {
     await until(`more than ${before} completed jobs in ${queue.name}`, async () => {
       const { completed = 0, failed, ...others } = await queue.getJobCounts()
       assert.equal(failed, 0, `Jobs of ${queue.name} have failed`)

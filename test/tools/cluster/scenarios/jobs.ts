@@ -108,7 +108,7 @@ export async function jobsDuring(stage: Stage, disturb: () => Promise<Figure[]>)
 
 /** Waits until the jobs are done. Returns the number of lost attempts, and the token that finished each job. */
 async function assertFinishedOnce(client: Client, ids: readonly string[]) {
-  for (let done = 0; done < ids.length; ) {
+  for (let done = 0; done < ids.length;) {
     done = await until(`more than ${done} finished jobs`, async () => {
       const now = (await client.queue(part.queue).info()).done
       return now > done && now

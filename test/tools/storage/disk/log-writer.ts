@@ -41,7 +41,7 @@ async function main(): Promise<void> {
   })
   let { lastIndex } = storage.recovered
   let { currentTerm } = storage.recovered.hardState
-  for (let index = 1; index <= lastIndex; ) {
+  for (let index = 1; index <= lastIndex;) {
     const entries = await storage.read(index, lastIndex, 1024 * 1024)
     for (const entry of entries) {
       if (entry.index !== index || payload(index).compare(entry.payload) !== 0)

@@ -95,7 +95,7 @@ function dueOnDay(pattern: CronPattern, timezone: string, midnightMs: number, fr
 
 /** Returns the pattern's first time of day from `earliestMs` on, or null. Both are milliseconds since midnight. */
 function timeFrom({ hour, minute, second }: CronPattern, earliestMs: number): number | null {
-  for (let atS = Math.max(earliestMs / 1000, 0); atS < dayMs / 1000; ) {
+  for (let atS = Math.max(earliestMs / 1000, 0); atS < dayMs / 1000;) {
     if (!hour[Math.floor(atS / 3600)]) atS += 3600 - (atS % 3600)
     else if (!minute[Math.floor(atS / 60) % 60]) atS += 60 - (atS % 60)
     else if (!second[atS % 60]) atS++

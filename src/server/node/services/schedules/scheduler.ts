@@ -133,7 +133,7 @@ export class Scheduler implements Duty {
   *#timesFrom(schedule: Schedule, firstMs: number, unixMs: number, looks: Looks): Generator<Due, void, undefined> {
     const { name, missed } = schedule
     const missedThroughMs = unixMs - maxLateMs - 1
-    for (let dueMs: number | undefined = firstMs; dueMs !== undefined && dueMs <= unixMs; ) {
+    for (let dueMs: number | undefined = firstMs; dueMs !== undefined && dueMs <= unixMs;) {
       let time: Due = { name, dueMs, throughMs: dueMs }
       if (dueMs <= missedThroughMs && missed === 'skip') time = { name, dueMs: null, throughMs: missedThroughMs }
       else if (dueMs <= missedThroughMs) {

@@ -29,7 +29,7 @@ async function start(t: TestContext, setup = {}) {
   /** Reads all pages. */
   async function ids(query: string): Promise<string> {
     let found = ''
-    for (let after = ''; ; ) {
+    for (let after = ''; ;) {
       const page = await ok(`GET /v1/jobs/q?limit=2&count=true&${query}${after}`)
       found += page.jobs.map(({ id }: { id: string }) => id).join('')
       if (!page.more) return `${found} ${page.count}`

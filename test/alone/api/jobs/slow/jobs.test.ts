@@ -126,7 +126,7 @@ test('pages of jobs continue over the states, and show when a job is due and for
   ])
     await ok(`POST /v1/jobs/q?${query}`, 1)
   const jobs = []
-  for (let after: string | null = ''; after !== null; ) {
+  for (let after: string | null = ''; after !== null;) {
     const page = await ok(`GET /v1/jobs/q?limit=1${after}`)
     jobs.push(...page.jobs)
     after = page.more ? `&after=${page.next}` : null

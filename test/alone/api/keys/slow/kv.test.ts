@@ -352,7 +352,7 @@ test('a page of large items ends early, and the next page continues after it', a
   const value = JSON.stringify('x'.repeat(3_000_000))
   for (const key of ['a', 'b', 'c']) node.set(key, value)
   const keys: string[] = []
-  for (let after: unknown = ''; after !== null; ) {
+  for (let after: unknown = ''; after !== null;) {
     const { json } = await send('GET', `/v1/kv?after=${String(after)}`)
     const page = json.items as { key: string }[]
     assert.equal(page.length, 1)

@@ -23,7 +23,7 @@ test('answers of any size together give each hash exactly once, in whatever orde
       const hashes = new ResultHashes()
       for (const [offset, hash] of all) hashes.set(base + offset, hash)
       const found = []
-      for (let after = 0; after < base + last; ) {
+      for (let after = 0; after < base + last;) {
         const { bytes, through } = hashes.encode(after, base + last, limit)
         assert.ok(through > after && bytes.length <= limit * hashChunkBytes)
         found.push(...visited(bytes, after, through))

@@ -133,7 +133,7 @@ describe('the recipe for PHP', { skip: whyNoPhp() }, () => {
 
     /** Repeats each note on the next machine until it is acknowledged. */
     async function use(user: number): Promise<void> {
-      for (let turn = user; !isOver; ) {
+      for (let turn = user; !isOver;) {
         const text = `user-${user}-${turn}`
         await until(`${text} to be acknowledged`, async () => {
           const site = [...sites.values()][turn++ % sites.size] as PhpSite

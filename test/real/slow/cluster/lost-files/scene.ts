@@ -102,7 +102,7 @@ export class Scene {
   async assertKeys(): Promise<void> {
     for (const { id, apiUrl } of this.cluster.sidecars) {
       const missing = new Set(this.keys)
-      for (let after = 'w'; after; ) {
+      for (let after = 'w'; after;) {
         const url = `${apiUrl}/v1/kv?prefix=w&limit=1000&after=${after}`
         const { items, next } = JSON.parse(await until(`the keys of ${id}`, () => call('GET', url)))
         for (const { key } of items) missing.delete(key)

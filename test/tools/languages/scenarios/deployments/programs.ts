@@ -17,9 +17,7 @@ export interface Block {
 }
 
 export type Part =
-  | Action
-  | Block
-  | { readonly kind: 'together'; readonly branches: readonly Block[]; readonly isLoose: boolean }
+  Action | Block | { readonly kind: 'together'; readonly branches: readonly Block[]; readonly isLoose: boolean }
 
 export interface Program {
   readonly before: Block

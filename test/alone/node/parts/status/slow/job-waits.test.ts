@@ -255,7 +255,7 @@ test('a queue is full exactly when it refuses a job like its others, and a sched
   for (const [limit, value] of Object.entries({ maxWaiting: 3, maxBytes: 5000 })) {
     const kit = working(1, { [limit]: value })
     const job = { op: 'add', queue: 'q', json: `"${'x'.repeat(1000)}"`, delayMs: hourMs } as const
-    for (let isFull = false; !isFull; ) {
+    for (let isFull = false; !isFull;) {
       isFull = said(kit).includes(`queue-full: The queue q is at its ${limit}`)
       assert.equal('code' in kit.transact([job]), isFull)
     }
