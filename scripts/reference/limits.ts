@@ -1,6 +1,6 @@
 // docs/reference/limits.md. Each number is imported from the constant that enforces it.
 
-import { maxJobResultBytes } from '../../src/cli/programs/job-handlers.ts'
+import { truncatedResultBytes } from '../../src/cli/programs/job-handlers.ts'
 import { machineLimits } from '../../src/common/machine-limits.ts'
 import { formatSize } from '../../src/common/size.ts'
 import { maxAwaitedMessages, maxHoldReasonLength, maxStepNameLength, maxWaits } from '../../src/common/workflow.ts'
@@ -85,7 +85,10 @@ export function limitsPage(): string {
         'Running jobs in one session of the TypeScript client',
         `about ${number(runningJobs)}, if they have the longest ids`,
       ],
-      ['Result of a job under `raft-sidecar work`', `${size(maxJobResultBytes)}. Longer output is truncated.`],
+      [
+        'Result of a job under `raft-sidecar work`',
+        `\`MAX_COMMAND_BYTES\`. Longer output fails the job. \`--truncate\` keeps its first ${size(truncatedResultBytes)}.`,
+      ],
     ]),
     ...section('A cluster', [
       ['Members', number(maxMembers)],

@@ -13,7 +13,7 @@ import { CliFailure, usageError } from './failure.ts'
 import { losslessJson } from './number-text.ts'
 
 /** Largest valid value of MAX_COMMAND_BYTES. */
-const commandLimit = { bytes: 16 * 1024 * 1024, text: '16 MiB, the limit for a command' }
+export const commandLimit = { bytes: 16 * 1024 * 1024, text: '16 MiB, the limit for a command' }
 /** Size limit for a file of input lines. All lines stay in memory, so that they can be checked before any is sent. */
 const linesLimit = { bytes: 256 * 1024 * 1024, text: '256 MiB: split it' }
 const maxTokenBytes = 65_536

@@ -85,6 +85,7 @@ export function addJobCommands({ command, timed, call }: Builders, environment: 
     .option('--slots <count>', 'number of jobs at a time', parseSlots, 1)
     .option('--post <url>', 'send the data of each job to this URL', parseUrl)
     .addOption(new Option('--raw', 'give data that is a string to the program without its quotes').conflicts('post'))
+    .option('--truncate', 'save only the first 128 KiB of the output as the result')
     .addOption(
       new Option('--grace <duration>', 'after SIGTERM or Ctrl-C, how long running jobs get to finish')
         .argParser(parseDurationMs)
@@ -101,7 +102,8 @@ fails the attempt, and the end of standard error is its error. File descriptor 3
 takes reports. After a snooze, the job runs again later, and no attempt is spent:
   echo progress 50 >&3
   echo snooze 10m >&3; exit 0
-Any other line there fails the attempt. A result is truncated after 128 KiB.
+Any other line there fails the attempt. If the result exceeds the node's
+MAX_COMMAND_BYTES, the job fails without a retry.
 If the job is cancelled or times out, the program gets SIGTERM, and SIGKILL a
 second later. If the program cannot start, this command exits, and no job loses
 an attempt.

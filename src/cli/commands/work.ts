@@ -10,7 +10,7 @@ import type { CliEnvironment } from '../environment.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import { programFailure } from '../programs/find-program.ts'
 import { Guard } from '../programs/guard.ts'
-import { type Handler, postHandler, programHandler } from '../programs/job-handlers.ts'
+import { type Handler, largeOutputAdvice, postHandler, programHandler } from '../programs/job-handlers.ts'
 import { Reports, Snooze } from '../programs/job-reports.ts'
 import { onSignals } from '../programs/signals.ts'
 import { type OutputOptions, type Printed, printFailure } from '../sidecar-call.ts'
@@ -22,6 +22,7 @@ export interface WorkFlags extends OutputOptions {
   readonly grace: number
   readonly post?: URL
   readonly raw?: boolean
+  readonly truncate?: boolean
 }
 
 export async function work(
@@ -31,15 +32,15 @@ export async function work(
   options: WorkFlags,
   environment: CliEnvironment,
 ): Promise<Printed> {
-  const { post, raw = false } = options
+  const { post, raw = false, truncate = false } = options
   if ((post === undefined) === (command.length === 0)) throw usageError('Give either a program after -- or --post URL')
-  if (post !== undefined) return await takeJobs(client, queue, postHandler(post), options, environment)
+  if (post !== undefined) return await takeJobs(client, queue, postHandler(post, truncate), options, environment)
   const failure = programFailure(command[0] ?? '')
   if (failure !== null) throw failure
   const guard = new Guard()
   const log = (text: string) => environment.stderr(text.replace(/[^\t]+/g, printable))
   try {
-    return await takeJobs(client, queue, programHandler(guard, command, raw, log), options, environment)
+    return await takeJobs(client, queue, programHandler(guard, command, { raw, truncate }, log), options, environment)
   } finally {
     guard.close()
   }
@@ -53,6 +54,7 @@ async function takeJobs(
   environment: CliEnvironment,
 ): Promise<Printed> {
   const running = new Map<AbortController, Promise<unknown>>()
+  const succeeded = new WeakSet<Job>()
   const givingUp = new AbortController()
   const givenUp = once(givingUp.signal, 'abort')
   let failure: unknown
@@ -89,13 +91,18 @@ async function takeJobs(
       if (error instanceof CliFailure) fail(error)
       throw hasFailed ? error : new GiveBack()
     }
+    succeeded.add(job)
     print(job, result instanceof Snooze ? 'snoozed' : 'done', null).catch(fail)
     return result instanceof Snooze ? await snooze(result.forMs) : result
   }
 
   let isReady = false
-  const onError = (error: unknown) => {
-    if (isReady && error instanceof SidecarError) printFailure(environment, { json }, error)
+  const onError = (error: unknown, job?: Job) => {
+    if (!isReady || !(error instanceof SidecarError)) return
+    printFailure(environment, { json }, error)
+    // The node refuses a result only after the line `done` is printed.
+    if (job !== undefined && error.status === 413 && succeeded.delete(job))
+      print(job, 'failed', `The node has refused the size of the result. ${largeOutputAdvice}`).catch(fail)
   }
   const worker = client.queue(queue).work(run, { slots, onError, stopOnSignals: false })
   const isCopy = copyDetector()

@@ -1,5 +1,5 @@
-// The two ways in which `work` does a job: it runs a program, or it calls a URL. Both keep a bounded part of the
-// output.
+// The two ways in which `work` does a job: it runs a program, or it calls a URL. The result is the whole output,
+// unless `--truncate` is given.
 
 import { request as httpRequest, type IncomingHttpHeaders, type IncomingMessage } from 'node:http'
 import { request as httpsRequest } from 'node:https'
@@ -7,9 +7,10 @@ import type { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { StringDecoder } from 'node:string_decoder'
 import { type Job, JobError } from '../../js/client/client.ts'
+import { unstorable } from '../../js/client/jobs/outcomes.ts'
 import { messageOf } from '../../server/base/errors.ts'
 import { cliExitCodes } from '../exit-codes.ts'
-import { parseValue } from '../input.ts'
+import { commandLimit, parseValue } from '../input.ts'
 import { toJson } from '../number-text.ts'
 import { programFailure } from './find-program.ts'
 import type { Guard } from './guard.ts'
@@ -19,8 +20,9 @@ import type { Reports } from './job-reports.ts'
 /** Resolves with the result, or a Snooze. Rejects with CliFailure when no job can succeed on this worker. */
 export type Handler = (job: Job, signal: AbortSignal, reports: Reports) => Promise<unknown>
 
-/** Fits the default of MAX_COMMAND_BYTES even if each byte needs an escape. */
-export const maxJobResultBytes = 128 * 1024
+/** What `--truncate` keeps. It fits the default of MAX_COMMAND_BYTES even if each byte needs an escape. */
+export const truncatedResultBytes = 128 * 1024
+export const largeOutputAdvice = 'Write less output, or add --truncate'
 /** The sidecar keeps the first 2,000 characters of an error. */
 const maxErrorLength = 1900
 const killAfterMs = 1000
@@ -29,11 +31,11 @@ const drainMs = 1000
 /** A wrong header must not hide a job for years. */
 const maxRetryAfterMs = 7 * 24 * 60 * 60 * 1000
 
-/** `log` gets the standard error of the programs. With `isRaw`, a string reaches the program without its quotes. */
+/** `log` gets the standard error of the programs. With `raw`, a string reaches the program without its quotes. */
 export function programHandler(
   guard: Guard,
   command: readonly string[],
-  isRaw: boolean,
+  { raw, truncate }: { readonly raw: boolean; readonly truncate: boolean },
   log: (text: string) => void,
 ): Handler {
   return async (job, signal, reports) => {
@@ -41,10 +43,10 @@ export function programHandler(
       factsOf(job).map(([name, value]) => [`RAFT_JOB_${name.toUpperCase()}`, value.replaceAll('\0', '\uFFFD')]),
     )
     const { child, ended } = new GuardedProgram(guard, command, { streams: 'pipe', variables, signal, killAfterMs })
-    const output = new Output()
+    const output = new Output(truncate)
     let errors = ''
     // The program need not read its input.
-    child.stdin?.on('error', () => {}).end(`${isRaw && typeof job.data === 'string' ? job.data : toJson(job.data)}\n`)
+    child.stdin?.on('error', () => {}).end(`${raw && typeof job.data === 'string' ? job.data : toJson(job.data)}\n`)
     child.stdout?.on('data', (chunk: Buffer) => output.add(chunk))
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
       errors = (errors + text).slice(-maxErrorLength)
@@ -68,7 +70,7 @@ export function programHandler(
 }
 
 /** Does not use `fetch`, which gives up after five minutes without an answer. */
-export function postHandler(url: URL): Handler {
+export function postHandler(url: URL, truncate: boolean): Handler {
   const request = url.protocol === 'https:' ? httpsRequest : httpRequest
   return async (job, signal, reports) => {
     const facts = factsOf(job).map(([name, value]) => [
@@ -76,7 +78,7 @@ export function postHandler(url: URL): Handler {
       value.replace(/[^!-~]|%/gu, encodeURIComponent),
     ])
     const headers = { 'content-type': 'application/json', ...Object.fromEntries(facts) }
-    const output = new Output()
+    const output = new Output(truncate)
     let response: IncomingMessage
     try {
       response = await new Promise((resolve, reject) => {
@@ -115,7 +117,7 @@ function readProgress(headers: IncomingHttpHeaders, reports: Reports): void {
 }
 
 /** The stack would show only this file, and nothing of the user's program. */
-function failure(message: string, options?: { readonly retryIn?: number }): JobError {
+function failure(message: string, options?: { readonly retryIn?: number | 'never' }): JobError {
   return Object.assign(new JobError(message, options), { stack: '' })
 }
 
@@ -141,23 +143,39 @@ function retryAfterMs(header: string): number | null {
   return Number.isNaN(waitMs) ? null : Math.min(Math.max(waitMs, 0), maxRetryAfterMs)
 }
 
-/** The beginning of what a program or a server writes. */
+/** What a program or a server writes. Bytes beyond the limit are only counted. */
 class Output {
-  readonly #chunks: Buffer[] = []
+  readonly #truncate: boolean
+  /** One buffer, because a list of tiny chunks would take many times their size. */
+  #bytes = Buffer.alloc(0)
   #sizeBytes = 0
 
+  constructor(truncate: boolean) {
+    this.#truncate = truncate
+  }
+
   add(chunk: Buffer): void {
-    if (this.#sizeBytes < maxJobResultBytes) this.#chunks.push(chunk.subarray(0, maxJobResultBytes - this.#sizeBytes))
+    const start = this.#sizeBytes
     this.#sizeBytes += chunk.length
+    const limit = this.#truncate ? truncatedResultBytes : commandLimit.bytes
+    if (start >= limit) return
+    if (this.#sizeBytes > this.#bytes.length)
+      this.#bytes = Buffer.concat([this.#bytes], Math.min(2 * this.#sizeBytes, limit))
+    chunk.copy(this.#bytes, start)
   }
 
   get text(): string {
-    const bytes = Buffer.concat(this.#chunks)
+    const bytes = this.#bytes.subarray(0, this.#sizeBytes)
     if (bytes.length === this.#sizeBytes) return bytes.toString().replace(/^\uFEFF|\r?\n$/g, '')
     return `${new StringDecoder().write(bytes)}\n[truncated: the output had ${this.#sizeBytes} bytes]`
   }
 
+  /** Throws if no node could save the result. Another attempt would repeat work that has succeeded. */
   get result(): unknown {
+    if (!this.#truncate && this.#sizeBytes > commandLimit.bytes) {
+      const reason = `its output of ${this.#sizeBytes} bytes exceeds ${commandLimit.text}. ${largeOutputAdvice}`
+      throw failure(unstorable(reason).error, { retryIn: 'never' })
+    }
     const { text } = this
     return text === '' ? null : parseValue(text)
   }

@@ -153,7 +153,7 @@ describe('work', onLinux, () => {
       *) echo "$data" ;;
     esac`
     await ok('queue', 'echo', '--attempts', '1')
-    const worker = start(t, 'work', 'echo', '--slots', '3', '--raw', '--', 'sh', '-c', program)
+    const worker = start(t, 'work', 'echo', '--slots', '3', '--raw', '--truncate', '--', 'sh', '-c', program)
     const exact = '{"id":12345678901234567890,"price":1.10}'
     assert.equal(await ok('enqueue', 'echo', exact, '--wait'), `${exact}\n`)
     assert.match(await ok('enqueue', 'echo', 'facts', '--id', 'f', '--group', 'g', '--wait'), /^"echo f 1 g \d+"\n$/)
@@ -172,6 +172,24 @@ describe('work', onLinux, () => {
     assert.equal(await worker.exitCode, 0)
     assert.ok(!(worker.stdout + worker.stderr).includes('\u001b'))
     assert.deepEqual(await items('retry', 'echo', '--all'), [{ count: 1 }])
+  })
+
+  it('a long output is saved whole, or its job fails without a retry', async (t) => {
+    const worker = start(t, 'work', 'sizes', '--', 'sh', '-c', 'read -r size; head -c $size /dev/zero | tr "\\0" x')
+    assert.equal((await items('enqueue', 'sizes', '900000', '--wait'))[0].result, 'x'.repeat(900_000))
+    const largest = 16 * 1024 * 1024
+    for (const [size, reason] of [
+      [2_000_000, /MAX_COMMAND_BYTES/],
+      [largest, /the sidecar refused/],
+      [largest + 1, /its output of 16777217 bytes .* add --truncate$/],
+    ] as const) {
+      assert.equal((await run('enqueue', 'sizes', `${size}`, '--id', `s${size}`, '--wait')).exitCode, 10)
+      const [{ attempts, error }] = await items('job', 'sizes', `s${size}`)
+      assert.equal(attempts, 1)
+      assert.match(error, /^The handler has succeeded, but /)
+      assert.match(error, reason)
+      await until(() => new RegExp(`s${size} +attempt 1 +failed: .*--truncate`).test(worker.stdout))
+    }
   })
 
   it('programs end when their job is cancelled, and before the job of a killed worker is free', async (t) => {
@@ -309,5 +327,16 @@ describe('work', onLinux, () => {
     await until(() => server.requests.length === 5)
     await ok('cancel', 'web', 'hangs')
     await until(() => isClosed)
+  })
+
+  it('--post saves a long answer whole, and --truncate cuts it', async (t) => {
+    const text = 'x'.repeat(200_000)
+    const server = await startFakeSidecar(() => ({ status: 200, body: text }))
+    t.after(() => server.close())
+    start(t, 'work', 'whole', '--post', server.url)
+    start(t, 'work', 'cut', '--truncate', '--post', server.url)
+    assert.equal((await items('enqueue', 'whole', '1', '--wait'))[0].result, text)
+    const [{ result }] = await items('enqueue', 'cut', '1', '--wait')
+    assert.match(result, /^"x{131071}\n\[truncated: the output had 200002 bytes\]$/)
   })
 })
