@@ -27,8 +27,7 @@ type Options struct {
 	Token string
 	// Label describes this process in listings. The default is its host and its pid.
 	Label string
-	// Pings makes the session ping even on the sidecar's machine. Set it for a proxy between two unix sockets.
-	// The client notices other proxies.
+	// Pings makes the session ping even if the sidecar has confirmed the client's own port or socket file.
 	Pings bool
 	// Timeout limits each call whose context has no deadline. The default is 30 s.
 	Timeout time.Duration

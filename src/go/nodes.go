@@ -27,6 +27,7 @@ const (
 type node struct {
 	address       string // without a password, for messages
 	base          string
+	socketPath    string // empty over TCP
 	authorization string
 	transport     http.RoundTripper
 	isOwn         bool // whether the transport is that of this package
@@ -91,7 +92,7 @@ func newNode(address string, options Options) (*node, error) {
 		if options.Transport != nil {
 			return nil, invalid("Cannot reach a unix socket with Transport: leave out one of them")
 		}
-		one.base = "http://localhost"
+		one.base, one.socketPath = "http://localhost", path
 		dialer := &net.Dialer{Timeout: longestAttempt}
 		dial = func(ctx context.Context, _, _ string) (net.Conn, error) { return dialer.DialContext(ctx, "unix", path) }
 	} else {

@@ -101,6 +101,8 @@ type connection struct {
 	asked      time.Time
 	clockStart time.Time
 	isSynced   bool
+	// isMistaken says that the sidecar expects no pings, although a proxy may be in between.
+	isMistaken bool
 	// pings has the time at which each unanswered ping was sent.
 	pings map[int64]time.Time
 }
@@ -275,7 +277,9 @@ func (s *session) run() {
 func (s *session) read(own *connection) *Error {
 	r, forever := newRequest("POST", "/v1/sessions"), time.Until(never())
 	limit := openTimeout
-	if s.mustPing = s.mustPing || s.caller.hasMetProxy.Load(); s.mustPing {
+	s.mustPing = s.mustPing || s.caller.hasMetProxy.Load()
+	asksForPings := s.mustPing
+	if asksForPings {
 		r.with("pings", "true")
 	}
 	if s.current == nil {
@@ -298,6 +302,15 @@ func (s *session) read(own *connection) *Error {
 		for at := 0; at < len(events) && err == nil && own.ctx.Err() == nil; at++ {
 			if len(events[at].data) > 0 {
 				err = s.take(own, stream, events[at])
+			}
+			if own.isMistaken {
+				own.isMistaken = false
+				// A new session holds nothing yet, so it can be dropped. A continued one would end with this stream,
+				// so the stream stays open while one with pings replaces it.
+				if s.current != nil && !asksForPings {
+					return s.read(own)
+				}
+				own.cancel()
 			}
 		}
 		if err != nil || own.ctx.Err() != nil {
@@ -359,11 +372,10 @@ func (s *session) begin(own *connection, stream *stream, text []byte) *Error {
 	if err := parse(text, &hello, false); err != nil {
 		return err
 	}
-	// A proxy looks like a local client to the sidecar. The new session holds nothing yet, so it can be dropped.
-	isMistaken := !hello.Pings && s.current == nil && !hello.isDirect(stream)
-	s.mustPing, s.outage = s.mustPing || hello.Pings || isMistaken, nil
-	if isMistaken {
-		own.cancel()
+	// A proxy looks like a local client to the sidecar.
+	own.isMistaken = !hello.Pings && !hello.isDirect(stream)
+	s.mustPing, s.outage = s.mustPing || hello.Pings || own.isMistaken, nil
+	if own.isMistaken {
 		return nil
 	}
 	own.clockStart = hello.clockStart(own.asked)

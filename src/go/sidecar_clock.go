@@ -20,6 +20,7 @@ type greeting struct {
 	UnixMs     int64
 	Host       string
 	ClientPort int64
+	SocketFile string
 }
 
 func (g greeting) isDirect(s *stream) bool {
@@ -27,10 +28,13 @@ func (g greeting) isDirect(s *stream) bool {
 	if runtime.GOOS == "windows" {
 		return false
 	}
+	port := s.exchange.localPort.Load()
+	if port == 0 && (g.SocketFile == "" || g.SocketFile != socketFileAt(s.exchange.node.socketPath)) {
+		return false
+	}
 	header := s.response.Header
 	host, err := os.Hostname()
-	return err == nil && g.Host == host && g.ClientPort == s.exchange.localPort.Load() &&
-		header.Get("Via") == "" && header.Get("Server") == ""
+	return err == nil && g.Host == host && g.ClientPort == port && header.Get("Via") == "" && header.Get("Server") == ""
 }
 
 // clockStart is when the sidecar's clock was at zero, or earlier. Package time hides the value of the monotonic clock,

@@ -66,6 +66,8 @@ export interface ApiContext extends ApiOptions {
   readonly jobEnds: JobEnds
   readonly jobSearches: JobSearches
   readonly errors: ErrorLog
+  /** Device and inode of the unix socket that the API has bound. Null over TCP. */
+  socketFile: string | null
   /** Aborted when the API begins to close. From then on, every answer tells the client to close its connection. */
   readonly closing: AbortSignal
 }

@@ -6,6 +6,7 @@ import type { Socket } from 'node:net'
 import { Readable } from 'node:stream'
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { TSchema } from 'typebox'
+import { socketFileAt } from '../../common/socket-file.ts'
 import { exitCodes, FatalError } from '../base/errors.ts'
 import { validatorOf } from '../base/schema.ts'
 import { isLoopback } from '../config/address.ts'
@@ -142,6 +143,7 @@ export function createApi(options: ApiOptions): Api {
       closing.signal,
     ),
     errors: new ErrorLog(logger),
+    socketFile: null,
   }
   const checkSite = createSiteCheck(listen, guard !== null)
   const apiHint: MissingPath = { detail: 'There is nothing at this path.', reason: 'unknown-path' }
@@ -202,6 +204,10 @@ export function createApi(options: ApiOptions): Api {
   return {
     async listen() {
       await Promise.all(listeners.map(({ app }) => app.ready()))
+      // Examine the file at once, because a proxy may later take its path.
+      main.app.server.once('listening', () => {
+        if ('path' in listen) context.socketFile = socketFileAt(listen.path)
+      })
       try {
         const listening = await listenOnAll(main.app.server, status?.app.server ?? null, options)
         for (const { app } of listeners) {

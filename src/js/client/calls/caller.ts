@@ -53,11 +53,9 @@ export interface ClientOptions {
   /** The name of this process in lists of sessions, locks and jobs. Default: its host name and process id. */
   readonly label?: string
   /**
-   * Set `true` to make the session always send pings, even to a node on the same machine. The client turns pings on
-   * automatically when it detects a proxy.
-   *
-   * It cannot detect a proxy between two unix sockets. It may also miss a TCP proxy when you set `fetch`, or under Bun.
-   * If such a proxy stops and there are no pings, locks are released before their signals abort.
+   * Set `true` to make the session always send pings. By default, it pings unless the node confirms the client's own
+   * port or socket file, so it also pings with `fetch`. Only a proxy that connects from the client's port number goes
+   * unnoticed.
    */
   readonly pings?: boolean
   /**

@@ -69,6 +69,8 @@ interface Stream {
   /** The own clock minus that of the sidecar, or less. */
   offsetMs: number
   connection: StreamConnection
+  /** The sidecar expects no pings on this connection, although a proxy may be in between. */
+  isMistaken: boolean
   isSynced: boolean
   /** When each unanswered ping was sent, by its number. */
   readonly pings: Map<number, number>
@@ -217,8 +219,16 @@ export class Session {
     for (let isFirst = true; isWanted(); isFirst = false) {
       const abort = new AbortController()
       setMaxListeners(0, abort.signal)
-      const connection = { namesProxy: false, port: undefined }
-      this.#stream = { abort, askedMs: nowMs(), offsetMs: 0, connection, isSynced: false, pings: new Map() }
+      const connection = { namesProxy: false, port: null, socketFile: null }
+      this.#stream = {
+        abort,
+        askedMs: nowMs(),
+        offsetMs: 0,
+        connection,
+        isMistaken: false,
+        isSynced: false,
+        pings: new Map(),
+      }
       try {
         await this.#read(this.#stream)
       } catch (error) {
@@ -247,7 +257,7 @@ export class Session {
     const opened: Opened = (response, node) => {
       requireEvents(response)
       stream.node = node
-      stream.connection = connectionOf(response)
+      stream.connection = connectionOf(response, node.address)
       const body = response.body as Partial<IncomingMessage> | undefined
       body?.socket?.unref()
     }
@@ -255,6 +265,12 @@ export class Session {
       for (const { type, data } of parser.read(part)) {
         if (stream.abort.signal.aborted) return
         if (data !== '') this.#take(stream, type, data)
+        if (!stream.isMistaken) continue
+        stream.isMistaken = false
+        // A new session holds nothing yet, so it can be dropped. A continued one would end with this connection, so
+        // the connection stays open while one with pings replaces it.
+        if (this.#current !== null && query.pings === undefined) await this.#read(stream)
+        return
       }
       if (!this.#mustPing) this.#validity.read(part.length)
     }
@@ -300,14 +316,11 @@ export class Session {
 
   #begin(stream: Stream, greeting: SessionEvents['session']): void {
     const { id, pings } = greeting
-    // A proxy looks like a local client to the sidecar. The new session holds nothing yet, so it can be dropped.
-    const isMistaken = !pings && this.#current === null && !isDirect(greeting, stream.connection, stream.askedMs)
-    this.#mustPing ||= pings || isMistaken
+    // A proxy looks like a local client to the sidecar.
+    stream.isMistaken = !pings && !isDirect(greeting, stream.connection, stream.askedMs)
+    this.#mustPing ||= pings || stream.isMistaken
     this.#outage = null
-    if (isMistaken) {
-      stream.abort.abort()
-      return
-    }
+    if (stream.isMistaken) return
     stream.offsetMs = offsetMsOf(greeting, stream.askedMs)
     if (pings) void this.#ping(stream, id)
     if (this.#current === null && this.#caller.nodes.areSeveral)

@@ -4,6 +4,7 @@
 import type { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import { hostname } from 'node:os'
+import { socketFileAt } from '../../../common/socket-file.ts'
 import type { SessionEvents } from '../../../server/api/sessions/session-stream.ts'
 import type { Send } from '../calls/send.ts'
 import { hostOffsetMs, nowMs } from '../clock.ts'
@@ -15,8 +16,10 @@ type Greeting = SessionEvents['session']
 export interface StreamConnection {
   /** Whether the answer has a header that only a proxy adds. */
   readonly namesProxy: boolean
-  /** The client's own port. Null on a unix socket, and undefined when it is unknown, as with the option `fetch`. */
-  readonly port: number | null | undefined
+  /** The client's own port. Null on a unix socket, and when it is unknown, as with the option `fetch`. */
+  readonly port: number | null
+  /** Device and inode of the client's unix socket. Null over TCP, and when they are unknown. */
+  readonly socketFile: string | null
 }
 
 /**
@@ -25,22 +28,30 @@ export interface StreamConnection {
  */
 const clockToleranceMs = 500
 
-/** Returns the client's port for a response, and whether the response's headers show a proxy. */
-export function connectionOf({ headers, body }: Awaited<ReturnType<Send>>): StreamConnection {
+/** Describes the connection on which the node at `address` has answered. */
+export function connectionOf({ headers, body }: Awaited<ReturnType<Send>>, address: string): StreamConnection {
   const namesProxy = headers.get('via') !== null || headers.get('server') !== null
+  if (address.startsWith('unix:'))
+    return { namesProxy, port: null, socketFile: socketFileAt(address.slice('unix:'.length)) }
   const socket = (body as Partial<IncomingMessage> | null | undefined)?.socket
   // Some runtimes and mocks only imitate a socket, with ports that mean nothing.
   const isReal = socket instanceof Socket
-  return { namesProxy, port: isReal ? (socket.localPort ?? null) : undefined }
+  return { namesProxy, port: isReal ? (socket.localPort ?? null) : null, socketFile: null }
 }
 
 /**
- * Whether the sidecar is on this machine, with no proxy in between. `askedMs` is when the client asked for the stream.
+ * Whether the sidecar is known to be on this machine, with no proxy in between. `askedMs` is when the client asked for
+ * the stream.
  */
-export function isDirect(greeting: Greeting, { namesProxy, port }: StreamConnection, askedMs: number): boolean {
-  const { clientPort, host } = greeting
-  if (namesProxy || (port !== undefined && port !== clientPort)) return false
-  return hostOffsetMs() === null ? host === hostname() : sentByMachineClock(greeting, askedMs) !== null
+export function isDirect(
+  greeting: Greeting,
+  { namesProxy, port, socketFile }: StreamConnection,
+  askedMs: number,
+): boolean {
+  const isSameConnection =
+    port === null ? socketFile !== null && socketFile === greeting.socketFile : port === greeting.clientPort
+  if (namesProxy || !isSameConnection) return false
+  return hostOffsetMs() === null ? greeting.host === hostname() : sentByMachineClock(greeting, askedMs) !== null
 }
 
 /**

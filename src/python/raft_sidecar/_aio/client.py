@@ -44,8 +44,8 @@ class AsyncSidecar:
 
     `url` is `http://host:port` or `unix:/path`, or several as a list or with commas. By default it is RAFT_SIDECAR_URL,
     or http://127.0.0.1:4001. `token` is by default the credential API_TOKEN of a systemd service.
-    `on_error(error, job)` replaces the logger `raft_sidecar`. Set `pings=True` behind a proxy between two unix sockets,
-    so that the session is kept alive by pings, and not by its connection.
+    `on_error(error, job)` replaces the logger `raft_sidecar`. With `pings=True`, the session pings even if the node
+    has confirmed the client's own port or socket file.
     An `https:` address is verified by the authorities of the system, or by the context `ssl`.
     Pass that `ssl.SSLContext` for a private authority or a client certificate.
 

@@ -46,6 +46,8 @@ class _Stream:
     asked_at: float = field(default_factory=now)
     offset: float = 0
     """The own clock minus that of the sidecar."""
+    is_mistaken: bool = False
+    """The sidecar expects no pings on this connection, although a proxy may be in between."""
     is_synced: bool = False
     over: asyncio.Future[None] = field(default_factory=future)
     pings: dict[int, float] = field(default_factory=dict)
@@ -193,6 +195,13 @@ class Session:
                             return
                         if text:
                             self._take(stream, events.connection, kind, _event_of(text))
+                        if stream.is_mistaken:
+                            stream.is_mistaken = False
+                            # A new session holds nothing yet, so it can be dropped. A continued one would end with
+                            # this connection, so the connection stays open while one with pings replaces it.
+                            if self.current is not None and request.query["pings"] is None:
+                                await self._read(stream, failures)
+                            return
                     if not self._must_ping:
                         self.validity.read(events.size)
                     await asyncio.sleep(0)  # A stream that always has data must not starve the other tasks.
@@ -221,12 +230,12 @@ class Session:
             self._emit(kind, event)
 
     def _begin(self, stream: _Stream, connection: Connection, greeting: dict[str, Any]) -> None:
-        # A proxy looks like a local client to the sidecar. The new session holds nothing yet, so it can be dropped.
-        is_mistaken = not greeting["pings"] and self.current is None and not _is_direct(stream, connection, greeting)
-        self._must_ping |= greeting["pings"] or is_mistaken
+        # A proxy looks like a local client to the sidecar.
+        stream.is_mistaken = not greeting["pings"] and not _is_direct(stream, connection, greeting)
+        self._must_ping |= greeting["pings"] or stream.is_mistaken
         self._outage = None
-        if is_mistaken:
-            return settle(stream.over)
+        if stream.is_mistaken:
+            return
         if self.current is None:
             self.current = Current(greeting["id"], stream.address, now())
             if self._caller.addresses.are_several:
@@ -301,8 +310,18 @@ def _is_direct(stream: _Stream, connection: Connection, greeting: dict[str, Any]
     if "via" in connection.headers or "server" in connection.headers:
         return False
     port = connection.own_port
+    if port is None and not _is_socket_file(stream.address.host, greeting.get("socketFile")):
+        return False
     # A sidecar whose clock is behind only makes locks end earlier.
     return bool(greeting["clientPort"] == port and stream.asked_at - 0.5 <= greeting["nowMs"] / 1000 <= now())
+
+
+def _is_socket_file(path: str, device_and_inode: str | None) -> bool:
+    try:
+        file = os.stat(path)
+    except (OSError, ValueError):  # The name of an abstract socket is not a valid path.
+        return False
+    return f"{file.st_dev}:{file.st_ino}" == device_and_inode
 
 
 def _event_of(text: str) -> Any:

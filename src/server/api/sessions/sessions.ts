@@ -45,7 +45,7 @@ export function addSessions(route: AddRoute, context: ApiContext): void {
       id: 'pingSession',
       role: 'application',
       tag: 'sessions',
-      summary: 'Show that a client on another machine is alive',
+      summary: 'Show that a client is alive',
       description: 'The stream answers with `pong`. The session ends 10 s after the last ping.',
       query: Type.Object(
         { number: Type.Optional(Type.String({ description: 'Returned in `pong`; 0 by default' })), timeout: Timeout },

@@ -14,6 +14,7 @@ import {
   previousRelease,
   whyNoPreviousRelease,
 } from '../../../../scripts/harness/previous-release.ts'
+import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
 import { go, type Language, pythons, typescript } from '../../../tools/languages/languages.ts'
 import { hour, runStep, savedStep, suspend } from '../../../tools/languages/scenarios/steps.ts'
 import { assertHas, runScenarios, type Scenarios } from '../../../tools/languages/scene.ts'
@@ -87,6 +88,15 @@ const scenarios: Scenarios = {
     await s.call('revokeLock', { name: s.name })
     assert.equal(await work.call('aborted'), 'lock-lost')
     work.end('return')
+  },
+
+  async 'the previous release holds a lock over a unix socket'(s) {
+    const url = `unix:${await temporaryDirectory(s.t)}/api.sock`
+    await s.startCluster({ size: 1, env: () => ({ API_LISTEN: url }) })
+    await s.start({ url })
+    const lock = s.lock()
+    ;(await lock.next()).end('return', { value: 'done' })
+    assert.equal(await lock.value(), 'done')
   },
 
   async 'the previous release gets the job of its schedule'(s) {

@@ -18,7 +18,7 @@ const monotonicMs = () => nowMs() + offsetMs
 const held = { lock: 'a', claim: '1', fencingToken: 7 }
 const jobOf = (id: string) => ({ queue: 'q', id, token: 5, attempt: 1, group: null, data: 1 })
 
-async function start(t: TestContext, options: ClientOptions = {}, clockAheadMs = 0) {
+async function start(t: TestContext, options: ClientOptions = {}, clockAheadMs = 0, headers = {}) {
   const streams: ServerResponse[] = []
   const send = (type: string, data: unknown) => {
     streams.at(-1)?.write(`event: ${type}\ndata: ${JSON.stringify(data)}\n\n`)
@@ -29,7 +29,7 @@ async function start(t: TestContext, options: ClientOptions = {}, clockAheadMs =
     ({ path, query }) => {
       if (path !== '/v1/sessions') return ok({})
       return (response) => {
-        streams.push(response.writeHead(200, { 'content-type': 'text/event-stream' }))
+        streams.push(response.writeHead(200, { 'content-type': 'text/event-stream', ...headers }))
         const clocks = { nowMs: monotonicMs() - 1 + clockAheadMs, unixMs: Date.now() }
         const clientPort = response.socket?.remotePort ?? null
         send('session', { id: 's', pings: query.pings === 'true', ...clocks, host: hostname(), clientPort })
@@ -106,6 +106,12 @@ test('a lock is lost when the continued session does not list it', async (t) => 
   await until('the lock to be lost', () => signal.aborted)
   end()
   await assert.rejects(locked, { code: 'lock-lost' })
+})
+
+test('a client pings when a header names a proxy, although the port is its own', async (t) => {
+  const { client, asked } = await start(t, {}, 0, { via: '1.1 proxy' })
+  await client.session()
+  await until(() => asked('POST /v1/sessions/s/ping')[0])
 })
 
 test('a client with another clock pings, and counts the time of a lock from before the ping', async (t) => {

@@ -44,13 +44,13 @@ function tcpProxy(): Server {
 }
 
 /** Answers with the page while `isDown`. `targets` has the paths of all requests, with their queries. */
-function httpProxy(status: number, page: string, headers = {}) {
+function httpProxy(status: number, page: string) {
   const state = { isDown: true, targets: [] as string[] }
   const server = createHttpServer((asked, answer) => {
     state.targets.push(String(asked.url))
     if (state.isDown) return void asked.resume().on('end', () => answer.writeHead(status).end(page))
     const sent = request(apiUrl + asked.url, { method: asked.method, headers: asked.headers }, (got) =>
-      got.pipe(answer.writeHead(Number(got.statusCode), { ...got.headers, ...headers })),
+      got.pipe(answer.writeHead(Number(got.statusCode), got.headers)),
     )
     answer.on('close', () => sent.destroy())
     asked.pipe(sent.on('error', () => answer.destroy()))
@@ -98,30 +98,32 @@ test('a request without an idempotency key is not repeated after the page of a p
   assert.equal(state.targets.length, 1)
 })
 
-test('the signal of a lock aborts before the next holder starts, when a TCP proxy stops', async (t) => {
-  const { raft, stop } = await listen(t, tcpProxy(), {})
-  const held = deferred<AbortSignal>()
-  const work = ({ signal }: { readonly signal: AbortSignal }) => {
-    held.resolve(signal)
-    return once(signal, 'abort')
-  }
-  const lost = failure(raft.lock('proxied', work, { again: false }))
-  const signal = await held.promise
-  stop()
-  assert.equal(await connect(t, { url: apiUrl }).lock('proxied', () => signal.aborted), true)
-  assert.equal((await lost).code, 'lock-lost')
-})
-
-for (const [when, headers, options] of [
-  ['the option `pings` asks for it', {}, { pings: true }],
-  ['a header names a proxy', { via: '1.1 proxy' }, {}],
+for (const [name, options] of [
+  ['own connections', {}],
+  ['a given fetch', { fetch }],
 ] as const) {
-  test(`a client that cannot see its socket pings when ${when}`, async (t) => {
-    const { state, server } = httpProxy(502, '', headers)
-    state.isDown = false
-    const { raft } = await listen(t, server, { fetch, ...options })
-    const { id } = await raft.session()
-    await until(() => state.targets.some((target) => target.startsWith(`/v1/sessions/${id}/ping`)))
+  test(`the signal of a lock aborts before the next holder starts, when a TCP proxy stops (${name})`, async (t) => {
+    const { raft, stop } = await listen(t, tcpProxy(), options)
+    const held = deferred<AbortSignal>()
+    const work = ({ signal }: { readonly signal: AbortSignal }) => {
+      held.resolve(signal)
+      return once(signal, 'abort')
+    }
+    const lost = failure(raft.lock(name, work, { again: false }))
+    const signal = await held.promise
+    stop()
+    assert.equal(await connect(t, { url: apiUrl }).lock(name, () => signal.aborted), true)
+    assert.equal((await lost).code, 'lock-lost')
+  })
+}
+
+for (const [when, options] of [
+  ['the option `pings` asks for it', { pings: true }],
+  ['it cannot see its own port', { fetch }],
+] as const) {
+  test(`a client without a proxy pings when ${when}`, async (t) => {
+    const { id } = await connect(t, { url: apiUrl, ...options }).session()
+    assert.equal((await fetch(`${apiUrl}/v1/sessions/${id}/ping`, { method: 'POST' })).status, 200)
   })
 }
 
