@@ -117,7 +117,6 @@ const jobCases = [
   'children',
   'turns',
   'five-steps',
-  'versioned',
   'many-steps',
   'messages',
 ] as const
@@ -359,12 +358,6 @@ function measureJobs(systems: readonly System[], name: (typeof jobCases)[number]
   if (name === 'five-steps') {
     const workflows = sidecars.map((system) => workflowsOn(system, Math.max(...clients)))
     return measureQuickCalls([...workflows, ...restate('workflows')], name, { ...turns, clients })
-  }
-  if (name === 'versioned') {
-    const most = Math.max(...clients)
-    const plain = others.length > 0 ? sidecars.slice(1) : [{ ...ours, name: 'no version', profiles: undefined }]
-    const workflows = [workflowsOn(ours, most, 1), ...plain.map((system) => workflowsOn(system, most))]
-    return measureQuickCalls(workflows, name, { ...turns, clients })
   }
   if (name === 'many-steps') return measureLongWorkflow(ours, size ?? 1000, rounds)
   if (name === 'messages') return measureWaiting(ours, size ?? 100_000, slots())

@@ -67,7 +67,7 @@ def fulfil(job):
 orders = raft.queue("orders")
 orders.add({"item": "book"}, id="order-7")
 orders.send("order-7", "paid", 990)  # before or during the wait
-with orders.start(fulfil, version=1):
+with orders.start(fulfil):
     print(orders.result("order-7"))  # prints: refunded 990 after ConnectionError
 
 raft.schedule("digest", cron="0 3 * * *", job={"queue": "mails", "data": {"to": "team@example.com"}})

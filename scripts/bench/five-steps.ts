@@ -8,9 +8,8 @@ import { Program } from './program.ts'
 import type { Caller } from './programs/caller.ts'
 import type { System } from './systems.ts'
 
-export function workflowsOn(system: System, slots: number, version?: number): Contender<Callers> {
+export function workflowsOn(system: System, slots: number): Contender<Callers> {
   const { name, checkout = project } = system
-  const options = version === undefined ? [slots] : [slots, version]
   return {
     name,
     async start(own) {
@@ -18,7 +17,7 @@ export function workflowsOn(system: System, slots: number, version?: number): Co
       await cluster.leader()
       const instances: Program<Caller>[] = []
       for (const { apiPort } of cluster.nodes)
-        instances.push(own(await Program.start<Caller>('five-steps', [checkout, apiPort, ...options], system)))
+        instances.push(own(await Program.start<Caller>('five-steps', [checkout, apiPort, slots], system)))
       return new Callers(name, instances, cluster)
     },
   }

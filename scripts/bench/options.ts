@@ -51,7 +51,6 @@ Cases of --part jobs:
   children            10,000 children of one parent, beside as many plain jobs
   turns               1,000,000 waiting jobs in 100 fair groups: the starts until a new group has its first
   five-steps          workflows of five steps, which three instances add, run and await; beside three nodes of Restate
-  versioned           the same with a version, beside workflows without one: those of --against, or of this checkout
   many-steps          1,000 steps in one workflow, beside a tenth of them: CPU time of the nodes and the worker
   messages            100,000 workflows in waitForAny, beside waitFor: memory, and entries of the log in 10 seconds
   empty *             a node without data: time until it is ready, and its memory

@@ -1,6 +1,6 @@
 // Decides whether a change forgets or repeats work that a job has begun, and words the warning. The command line and
 // the dashboard both use this rule. A job without steps gets no warning unless it runs: until a step is saved, a
-// workflow without a `version` looks like any other running job.
+// workflow without a saved version looks like any other running job.
 
 import { cancelUndoesNothing, finishedStepsOf, namedSteps, retryRiskOf } from './job-words.ts'
 import { plural } from './words.ts'

@@ -18,7 +18,7 @@ export const prefixes = {
    * with these names.
    */
   anyEnd: 'any!',
-  /** Prefix for the mark on a saved step that a later run of the handler did not call. It prevents a second warning. */
+  /** Marks a saved step that no run needs to call, because a worker of release 0.12 or earlier has passed it by. */
   passed: 'pass!',
   /** Prefix for the count and hash of a step's child jobs, which the worker saves before it adds them. */
   childList: 'kids#',
@@ -133,8 +133,8 @@ export type MessageStatus = (typeof messageStatuses)[number]
  * workflow does not receive the message. A failed workflow keeps its messages for a retry. Deleting a failed or open
  * workflow makes them unread, but deleting its whole queue does not. A message that has ended a wait stays unread until
  * the workflow saves a step, or its handler returns, throws or waits again. So the message may be reported although a
- * cancelled handler had just got it. Without a `version`, the message counts as received if the workflow is cancelled
- * during its first run after the wait.
+ * cancelled handler had just got it. If the job has no saved version yet, the message counts as received if the
+ * workflow is cancelled during its first run after the wait.
  *
  * An `onUnread` that leads back to its own queue is refused, also if it does so through `onFailure`.
  */

@@ -126,9 +126,7 @@ func (a *attempt) outcomeOf(own *scope, result any, err error) *outcome {
 		return suspension
 	}
 	if err != nil {
-		if reported := a.steps.reportedMistake.Load(); reported == nil || !is(err, *reported) {
-			a.report(err)
-		}
+		a.report(err)
 		return a.failureOf(err)
 	}
 	own.warnIfUnsaved()
@@ -150,7 +148,6 @@ func (a *attempt) finish(result *outcome) {
 	mutex := &a.all.session.mutex
 	a.state = attemptFinishing
 	mutex.Unlock()
-	a.reportChangedPath(result)
 	isOver := a.send(result)
 	mutex.Lock()
 	if isOver {

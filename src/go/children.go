@@ -36,8 +36,8 @@ type ChildInfo struct {
 }
 
 // ChildrenError says that all children have ended, and some are not done. If the handler returns this error, even
-// wrapped, the job fails at once. A retry of the job then runs only the failed children again. With a Version, the
-// retry does not run them again if later steps rely on their failure.
+// wrapped, the job fails at once. A retry of the job then runs only the failed children again. It does not run them again
+// if later steps rely on their failure.
 type ChildrenError struct {
 	Step   string
 	Failed []ChildInfo
@@ -84,8 +84,8 @@ func Children[Result any](ctx context.Context, name string, jobs []AddJob) (resu
 		}
 	}
 	if len(failure.Failed) > 0 {
-		// Record that a retry of the job may delete this step's failure. With a Version, a retry keeps the failure once
-		// a later step relies on it. So every run still reaches the later steps.
+		// Record that a retry of the job may delete this step's failure. A retry keeps the failure once a later step
+		// relies on it. So every run still reaches the later steps.
 		own.noteUndoable(name)
 		return results, failure
 	}
@@ -100,8 +100,7 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 	if problem != nil {
 		return nil, problem.after("Cannot add " + what + ": ").asMistake()
 	}
-	// A list of children that differs from the saved one does not fail the job for good, because another worker's code
-	// may make the right list. It fails the attempt or, with a Version, holds (pauses) the job.
+	// A list that differs from the saved one holds the job, because another worker's code may make the right list.
 	advice := "Make the list from the job's data or from a step. If a release has changed it, raise the worker's `Version`"
 	otherList := func(earlier string) error {
 		return c.mistaken(c.noteUnsaved(step, invalid("Cannot wait for %s: an earlier attempt had %s. %s", what, earlier, advice)))
@@ -166,9 +165,7 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 		}
 	}
 	if earlier == nil {
-		if a.worker.version > 0 {
-			c.mark(list)
-		}
+		c.mark(list)
 		list.Joins = true
 		var changes changeList
 		changes.addObject(a.metaChange(childListPrefix+step, list))

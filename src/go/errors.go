@@ -46,7 +46,7 @@ const (
 	ErrInvalidArgument  Code = "invalid-argument"
 	ErrJobCancelled     Code = "job-cancelled"
 	ErrJobFailed        Code = "job-failed"
-	ErrJobHeld          Code = "job-held" // The handler has left the path of a job with a version.
+	ErrJobHeld          Code = "job-held" // The handler has left the path of its job, or made an invalid call.
 	ErrJobPending       Code = "job-pending"
 	ErrJobSuspended     Code = "job-suspended"
 	ErrJobTimedOut      Code = "job-timed-out"
@@ -55,7 +55,6 @@ const (
 	ErrNoAnswer         Code = "no-answer"
 	ErrOuterContext     Code = "outer-context" // A warning: OnFinish may have got the wrong context.
 	ErrStepErrorUnsaved Code = "step-error-unsaved"
-	ErrStepPassedBy     Code = "step-passed-by" // A warning: a deployment may have changed the path of a job.
 	ErrUnreachable      Code = "unreachable"
 	ErrWorkerStopped    Code = "worker-stopped"
 	ErrWrongType        Code = "wrong-type" // A stored value does not fit the type that should receive it.

@@ -37,7 +37,7 @@ func (h Hold) suspension() *outcome {
 
 // forNewerWorker returns the outcome that holds a job whose workflow version is higher than the worker's.
 func (a *attempt) forNewerWorker() *outcome {
-	reason := fmt.Sprintf("it has version %d, and the worker only version %d", a.version, a.worker.highestVersion())
+	reason := fmt.Sprintf("it has version %d, and the worker only version %d", a.version, a.worker.version)
 	return Hold{Reason: reason, ForNewerWorker: true}.suspension()
 }
 
@@ -74,16 +74,10 @@ func (a *attempt) endError() error {
 	return a.steps.holdError.orNil()
 }
 
-// mistaken handles a misuse of a step or wait, and returns the error for the handler. A worker with a Version holds
-// (pauses) the job, so that the handler cannot take the error for a failed step and undo other steps.
+// mistaken holds the job for a misuse of a step or wait, and returns the error for the handler. The handler could
+// otherwise take the error for a failed step, and undo other steps.
 func (c *stepCall) mistaken(err error) error {
 	a := c.attempt
-	if a.worker.version == 0 {
-		if a.steps.reportedMistake.CompareAndSwap(nil, &err) {
-			a.report(err)
-		}
-		return err
-	}
 	a.steps.mutex.Lock()
 	defer a.steps.mutex.Unlock()
 	hold := Hold{Reason: "the handler has made a wrong call. " + err.Error(), Step: c.name}

@@ -1,4 +1,4 @@
-// Makes a versioned workflow repeat the steps and waits of its earlier runs before it may start a new one.
+// Makes a workflow repeat the steps and waits of its earlier runs before it may start a new one.
 //
 // Suppose that a release adds `check-stock` before `ship`, and forgets to raise its version. An order that has shipped
 // reaches `check-stock` while `ship` is missing. The new step waits, `ship` is never called, and the job is held: it
@@ -33,7 +33,7 @@ type missingCalls struct {
 	// these calls, none of them counts as missing.
 	forked map[callKey]string
 	// isDoubtful says that the records may wrongly mark calls as ones that every run repeats. That is so if the job has
-	// no saved workflow version, or if its goroutines have raced.
+	// no saved workflow version, if its goroutines have raced, or if a record lacks its branch.
 	isDoubtful bool
 	// over is a channel that wakes the blocked steps and waits. It is closed, and set to nil, once this run has no call
 	// of an earlier run left to repeat.
@@ -54,7 +54,7 @@ type missingCalls struct {
 // findMissingCalls collects, before the handler starts, the saved calls that this run must repeat.
 func (a *attempt) findMissingCalls() {
 	a.steps.savedPin = a.pin
-	if a.worker.version == 0 || !a.hasSavedAny() {
+	if !a.hasSavedAny() {
 		return
 	}
 	m := &a.steps.missing
@@ -69,10 +69,15 @@ func (a *attempt) findMissingCalls() {
 			}
 			if saved := a.recordOf(prefix, name); saved.Sure {
 				m.sure[callKey{kind, name}] = saved.Branch
-			} else if saved.Forked && !m.isDoubtful {
+				// Without a version, release 0.12 or earlier saved the outcome of a step in a branch, but not which branch.
+				m.isDoubtful = m.isDoubtful || saved.Joins && saved.Branch == "" && (prefix == successPrefix || prefix == failurePrefix)
+			} else if saved.Forked {
 				m.forked[callKey{kind, name}] = ""
 			}
 		}
+	}
+	if m.isDoubtful {
+		m.forked = nil
 	}
 	for _, name := range a.pin.Waits {
 		// Skip a wait that the job's version record lists, but that has no record of its own. A job that started over
@@ -175,7 +180,7 @@ func (c *stepCall) made(kind, name string) {
 // admit blocks a new step until the run has repeated the calls of earlier runs. It returns nil if the step may begin.
 func (c *stepCall) admit(name string) error {
 	a := c.attempt
-	if a.worker.version == 0 || c.origin == originNested {
+	if c.origin == originNested {
 		return nil
 	}
 	if err := c.awaitMissing(name); err != nil {

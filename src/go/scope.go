@@ -83,8 +83,7 @@ type steps struct {
 	path    runPath
 	missing missingCalls
 	// holdError is the error that steps and waits return once the job is held, which means that it cannot continue.
-	holdError       *Error
-	reportedMistake atomic.Pointer[error]
+	holdError *Error
 	// pinning guards savedPin, the saved record of the job's workflow version. Lock pinning before `mutex`.
 	pinning  sync.Mutex
 	savedPin pin
@@ -191,7 +190,6 @@ func (c *stepCall) leave(err error) error {
 	if !mayWait && c.origin != originNested && (!isSaved || c.origin == originForked) {
 		steps.path.mayDiffer = true
 	}
-	steps.path.hasSavedFailure = steps.path.hasSavedFailure || isSaved
 	c.count(-1)
 	c.attempt.abortIfHeld()
 	if steps.inProgress > 0 {

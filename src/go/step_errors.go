@@ -174,13 +174,13 @@ func (s *scope) claimsAround() (count int) {
 	return count
 }
 
-// finalFailureIn returns the saved step failure of this attempt that err wraps, or nil. If the worker has a Version,
-// failed children count as a failed step.
+// finalFailureIn returns the saved step failure of this attempt that err wraps, or nil. Failed children count as a
+// failed step.
 func (a *attempt) finalFailureIn(err error) *StepError {
 	if failure, _ := as[*StepError](err); failure != nil && failure.attempt == a {
 		return failure
 	}
-	if children, _ := as[*ChildrenError](err); children != nil && children.ownStep != "" && a.worker.version > 0 {
+	if children, _ := as[*ChildrenError](err); children != nil && children.ownStep != "" {
 		return &StepError{Step: children.ownStep}
 	}
 	return nil
@@ -249,7 +249,7 @@ func (a *attempt) unsavedStepOf(err error) string {
 // steps' mutex if a step is in progress.
 func (a *attempt) failureOf(err error) *outcome {
 	failure, final, undoable := failureOf(err), a.finalFailureIn(err), a.steps.undoable[""]
-	if a.worker.version > 0 && !contains(undoable, failurePrefix+failure.failedStep) {
+	if !contains(undoable, failurePrefix+failure.failedStep) {
 		failure.failedStep = ""
 	}
 	if contains(a.steps.futile, failure.failedStep) {

@@ -179,7 +179,7 @@ func (c *stepCall) try(ctx context.Context, name string, options StepOptions, wo
 	}
 	own.Error = errorRecordOf(err)
 	if own.Attempts < options.Attempts && !isPermanent {
-		own.Sure, own.Joins = own.Sure && a.worker.version > 0, true
+		own.Joins = true
 		if err := c.saveStep(triesPrefix, name, &own, &changeList{}); err != nil {
 			return nil, err
 		}

@@ -27,6 +27,20 @@ const (
 	originNested
 )
 
+// runPath is what one run of a handler has met. The mutex of the steps guards it.
+type runPath struct {
+	// direct has the goroutines whose calls are direct, and directCalls counts their steps and waits in progress.
+	direct      map[string]*directGoroutine
+	directCalls int
+	// sureWaits has the sleeps and the waits for messages, the oldest first.
+	sureWaits       []string
+	branchesOfWaits map[string]string
+	// hasGoroutines is for forked calls. A wait or a failure may stop their goroutines early.
+	hasGoroutines, hasRaced bool
+	// mayDiffer says that the next run of the same code may reach other steps, as after an error that is not saved.
+	mayDiffer bool
+}
+
 // directGoroutine is the goroutine of the handler or of a branch of Together, as opposed to one that the application
 // has started.
 type directGoroutine struct {
@@ -158,7 +172,7 @@ func (c *stepCall) mark(own *record) {
 	defer c.attempt.steps.mutex.Unlock()
 	own.Sure = c.isSure()
 	own.Joins = !own.Sure || c.branch != nil
-	if c.isRepeated && c.attempt.worker.version > 0 {
+	if c.isRepeated {
 		own.Forked, own.Branch = c.origin == originForked, c.branchID()
 	}
 }

@@ -29,7 +29,7 @@ type pin struct {
 	Raced bool `json:"raced,omitempty"`
 }
 
-// Version returns WorkOptions.Version of the worker that began the job's first step or wait, or 1 if it had none.
+// Version returns WorkOptions.Version of the worker that began the job's first step or wait.
 // It stays the same until the job starts over. Test `Version(ctx) >= 2` before a step that version 2 has added.
 // Outside a job, it is 0.
 func Version(ctx context.Context) int {
@@ -86,13 +86,6 @@ func pinIn(job *RawJob) pin {
 	return saved
 }
 
-func (w *Worker) highestVersion() int {
-	if w.version == 0 {
-		return 1
-	}
-	return w.version
-}
-
 func (a *attempt) chooseVersion() int {
 	switch {
 	case a.pin.Version > 0:
@@ -100,7 +93,7 @@ func (a *attempt) chooseVersion() int {
 	case a.hasSavedAny():
 		return 1
 	}
-	return a.worker.highestVersion()
+	return a.worker.version
 }
 
 // savePin writes only what the cluster does not have yet.
@@ -139,8 +132,5 @@ func (a *attempt) pinWith(waits []string, branches map[string]string) pin {
 
 // metaOfSuspension carries the pin, so that it costs no write of its own. It needs the mutex of the steps.
 func (a *attempt) metaOfSuspension() map[string]any {
-	if a.worker.version == 0 {
-		return nil
-	}
 	return map[string]any{pinEntry: a.pinWith(a.steps.path.sureWaits, a.steps.path.branchesOfWaits)}
 }

@@ -25,7 +25,7 @@ type WorkOptions struct {
 	OnError OnError
 	Around  Around
 	// Version is that of a workflow, from 1. Raise it whenever the steps or waits change. Each job keeps the version with
-	// which it began, and is held if the handler leaves its path. By default there is none, and no job is held.
+	// which it began, and is held if the handler leaves its path. The default is 1.
 	Version int
 }
 
@@ -40,14 +40,13 @@ const (
 
 // Worker runs the jobs of one queue. Its fields are guarded by the mutex of the session.
 type Worker struct {
-	all     *workers
-	queue   *localQueue
-	values  context.Context
-	handler RawHandler
-	report  OnError
-	slots   int
-	grace   time.Duration
-	// version is 0 if the worker has none.
+	all      *workers
+	queue    *localQueue
+	values   context.Context
+	handler  RawHandler
+	report   OnError
+	slots    int
+	grace    time.Duration
 	version  int
 	patience patience
 	spoiled  spoiledJobs
@@ -81,6 +80,9 @@ func (q Queue[Data, Result]) Start(ctx context.Context, options WorkOptions, han
 	}
 	if w.slots == 0 {
 		w.slots = 1
+	}
+	if w.version == 0 {
+		w.version = 1
 	}
 	if w.grace == 0 {
 		w.grace = defaultGrace

@@ -208,7 +208,7 @@ func (ws *workers) start(queue *localQueue, a *attempt) bool {
 func (q *localQueue) freest(leastVersion int) (freest *Worker) {
 	most := 0
 	for w := range q.workers {
-		if free := w.slots - len(w.running); w.state < workerStopping && free > most && w.highestVersion() >= leastVersion {
+		if free := w.slots - len(w.running); w.state < workerStopping && free > most && w.version >= leastVersion {
 			freest, most = w, free
 		}
 	}
@@ -230,7 +230,7 @@ func (ws *workers) run(a *attempt) {
 		ws.complete(a, nil)
 		return
 	}
-	if a.version = a.chooseVersion(); a.version > a.worker.highestVersion() {
+	if a.version = a.chooseVersion(); a.version > a.worker.version {
 		ws.complete(a, a.forNewerWorker())
 		return
 	}

@@ -14,7 +14,7 @@ import (
 func TestOnboarding(t *testing.T) {
 	ctx, node := context.Background(), sidecartest.Start(t)
 	users := raftsidecar.NewQueue[Mail, string](node.Client, "users")
-	users.Start(ctx, raftsidecar.WorkOptions{Version: 1}, onboard)
+	users.Start(ctx, raftsidecar.WorkOptions{}, onboard)
 	job, err := users.Add(ctx, Mail{To: "ada@example.com"}, raftsidecar.JobOptions{})
 	if err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func TestOrders(t *testing.T) {
 	orders := raftsidecar.NewQueue[string, string](node.Client, "orders")
 	added := must(orders.AddMany(ctx, []string{"book", "pen"}, raftsidecar.JobOptions{}))
 	expect(t, onPayment(ctx, orders, added[0].ID, 990), nil)
-	orders.Start(ctx, raftsidecar.WorkOptions{Version: 1}, fulfil)
+	orders.Start(ctx, raftsidecar.WorkOptions{}, fulfil)
 	node.Drain()
 	expect(t, must(orders.Result(ctx, added[0].ID)), "refunded 990")
 	expect(t, must(orders.Result(ctx, added[1].ID)), "unpaid")
@@ -76,7 +76,7 @@ func TestOrders(t *testing.T) {
 	added = must(carts.AddMany(ctx, []string{"book", "pen"}, raftsidecar.JobOptions{}))
 	must(carts.Send(ctx, added[0].ID, "cancel", nil))
 	expect(t, onPayment(ctx, carts, added[0].ID, 990), nil)
-	carts.Start(ctx, raftsidecar.WorkOptions{Version: 1}, collect)
+	carts.Start(ctx, raftsidecar.WorkOptions{}, collect)
 	node.Drain("carts")
 	expect(t, must(carts.Result(ctx, added[0].ID)), "cancel")
 	expect(t, must(carts.Result(ctx, added[1].ID)), "unpaid")

@@ -116,14 +116,7 @@ export interface OwnCodes {
    */
   'step-result-emptied': true
   /**
-   * A handler without a `version` has not called a step that an earlier run saved. The job continues.
-   *
-   * Unless a deployment has removed the step, check the job's timeline for effects of two paths. Give the worker a
-   * `version`, which prevents them.
-   */
-  'step-passed-by': true
-  /**
-   * A handler with a `version` has left the steps and waits that its job has saved, or has made an invalid call. The
+   * A handler has left the steps and waits that its job has saved, or has made an invalid call. The
    * job uses no attempt, and runs again every 30 seconds.
    *
    * Deploy a corrected handler. If the steps have changed, raise the version and keep the old steps for older jobs. If

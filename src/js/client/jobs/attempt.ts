@@ -57,8 +57,6 @@ export class RunningAttempt implements JobContext {
   #error: unknown
   #changes: FinishChanges | undefined
   #workflow: Workflow | undefined
-  /** The write that marks saved steps which this run has not called. It must arrive before the job's finish. */
-  #marking: Promise<void> | undefined
   #abort: AbortController | undefined
 
   constructor(job: SessionEvents['job'], text: string) {
@@ -146,7 +144,7 @@ export class RunningAttempt implements JobContext {
    */
   run(handler: JobHandler, parts: WorkerParts): Promise<RunResult | null> {
     this.#parts = parts
-    const ofWorker = parts.version ?? 1
+    const ofWorker = parts.version
     this.version = jobVersionOf(this.job, ofWorker)
     const hold =
       this.version > ofWorker ? forNewerWorker({ ofJob: this.version, ofWorker }) : parts.spoiledJobs.holdOf(this.#text)
@@ -189,9 +187,7 @@ export class RunningAttempt implements JobContext {
     if (workflow !== undefined) await workflow.close(this.#endOf(workflow, thrown))
     if (workflow?.hasSpoiledWork && workflow.suspension) parts.spoiledJobs.add(this.#text, workflow.suspension)
     if (this.state !== 'open') return null
-    const outcome = this.#outcomeOf(result, thrown, parts)
-    if (outcome !== null) this.#marking = this.#workflow?.reportChangedPath(outcome)
-    return outcome
+    return this.#outcomeOf(result, thrown, parts)
   }
 
   /**
@@ -212,7 +208,7 @@ export class RunningAttempt implements JobContext {
     if (thrown !== undefined) {
       if (thrown.error instanceof GiveBack) return null
       this.#error = thrown.error
-      if (!this.#workflow?.hasReported(thrown.error)) report(thrown.error, this.job)
+      report(thrown.error, this.job)
       return this.#workflow?.failureOf(thrown.error) ?? failureOf(thrown.error)
     }
     this.#workflow?.handlerSucceeded()
@@ -238,7 +234,6 @@ export class RunningAttempt implements JobContext {
   /** Sends the outcome until the cluster has it, or no longer wants it. Never rejects. */
   async finish(transactions: Transactions, report: OnError, outcome: RunResult = { kind: 'released' }): Promise<void> {
     this.state = 'finishing'
-    if (this.#marking !== undefined) await this.#marking
     const resends = new Resends('the outcome', (error) => report(error, this.job))
     // Whether a send has failed on a full store. The cluster may then take the job away, which is not reported as a
     // further error.

@@ -56,8 +56,8 @@ export type ReceivedMessage<Messages> = {
 
 export interface JobContext {
   /**
-   * The `version` of the worker that began the job's first step or wait, or 1 if that worker had none. It stays
-   * the same until the job starts over. Write `if (version >= 2) await step(…)` for a step that version 2 has added.
+   * The `version` of the worker that began the job's first step or wait. It stays the same until the job starts over.
+   * Write `if (version >= 2) await step(…)` for a step that version 2 has added.
    */
   readonly version: number
   /**
@@ -158,8 +158,8 @@ export interface JobContext {
    * The parent is held if a later run lists other queues, names or data, or changes their order. The order of keys does
    * not count. Under a worker with a higher `version`, a job keeps the children that it has, and gets their results.
    *
-   * The outcome is fixed when the parent starts again, even if you retry or delete a child later. With a `version`,
-   * a retry of the parent does not run failed children again if later steps rely on their failure, as a refund does.
+   * The outcome is fixed when the parent starts again, even if you retry or delete a child later. A retry of the
+   * parent does not run failed children again if later steps rely on their failure, as a refund does.
    *
    * The parent is `blocked` while it waits only for children, and has no events. To show how many have ended, poll
    * `queue.get(id)`, and subtract `openChildren` from the total. To share workers fairly, give each child a `group`.

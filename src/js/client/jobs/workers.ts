@@ -34,10 +34,7 @@ export interface WorkOptions<Data = unknown> {
   readonly slots?: number
   /**
    * The version of a workflow, a whole number from 1. Raise it whenever the steps or waits change. Each job keeps the
-   * version with which it began, and is held if the handler leaves its path. Default: none, so no job is held.
-   *
-   * If your workers have no version yet, first deploy `version: 1` everywhere, with unchanged steps. Raise it in a
-   * later release.
+   * version with which it began, and is held if the handler leaves its path. Default: 1.
    */
   readonly version?: number
   /**
@@ -176,11 +173,11 @@ export class Workers {
       graceMs: true,
       around: true,
     })
-    const { slots = 1, version, onError, stopOnSignals = true, graceMs = defaultGraceMs } = given
+    const { slots = 1, version = 1, onError, stopOnSignals = true, graceMs = defaultGraceMs } = given
     const handler = handlerOf(handlers, given.around, (error, job) => worker.report(error, job))
     if (!Number.isInteger(slots) || slots < 1 || slots > maxSlots)
       throw new TypeError(`Cannot work with ${slots} slots: give a whole number from 1 to ${maxSlots}`)
-    if (version !== undefined && !isWorkflowVersion(version))
+    if (!isWorkflowVersion(version))
       throw new TypeError(`Cannot work with the version ${inspect(version)}: give a whole number from 1`)
     if (this.#isClosed) throw closedError()
     this.#session.enter()
@@ -417,7 +414,7 @@ function freestOf({ workers }: LocalQueue, leastVersion: number): LocalWorker | 
   let most = 0
   for (const worker of workers) {
     const free = worker.slots - worker.running.size
-    if (worker.state === 'stopping' || free <= most || (worker.version ?? 1) < leastVersion) continue
+    if (worker.state === 'stopping' || free <= most || worker.version < leastVersion) continue
     freest = worker
     most = free
   }

@@ -132,7 +132,7 @@ class AsyncQueue(Generic[Data, Result]):
         handler: AsyncHandler[Data, Result] | Mapping[str, AsyncHandler[Data, Result]],
         *,
         slots: int = 1,
-        version: int | None = None,
+        version: int = 1,
         grace: Duration = GRACE,
         on_error: OnError | None = None,
         around: Callable[[AsyncJob[Data]], AbstractContextManager[Any]] | None = None,
@@ -141,7 +141,7 @@ class AsyncQueue(Generic[Data, Result]):
         """Starts a worker on the running event loop. `handler` is a function, or a dict of functions by job name.
 
         What a handler returns is the result, and what it raises fails the attempt. `around(job)` wraps each run.
-        Give a workflow a `version` from 1, and raise it whenever its steps or waits change. Each job keeps the version
+        Raise the `version` of a workflow whenever its steps or waits change. Each job keeps the version
         with which it began, and is held (paused) if the handler's calls no longer fit the job's saved steps.
         If the process has no handler for SIGTERM, that signal stops the worker before it ends the process.
         For that, start the worker in the main thread. `stop_on_signals=False` leaves the signal alone.
@@ -170,7 +170,7 @@ class AsyncQueue(Generic[Data, Result]):
         handler: AsyncHandler[Data, Result] | Mapping[str, AsyncHandler[Data, Result]],
         *,
         slots: int = 1,
-        version: int | None = None,
+        version: int = 1,
         grace: Duration = GRACE,
         on_error: OnError | None = None,
         around: Callable[[AsyncJob[Data]], AbstractContextManager[Any]] | None = None,

@@ -27,7 +27,7 @@ class AsyncWorker:
         grace: Duration,
         on_error: OnError | None,
         *,
-        version: int | None = None,
+        version: int,
     ) -> None:
         self._workers = core.workers
         on_error = on_error or core.caller.on_error

@@ -35,7 +35,7 @@ from .outcomes import (
     unstorable,
 )
 from .patience import Patience
-from .spoiled_jobs import SpoiledJobs, fingerprint_of
+from .spoiled_jobs import SpoiledJobs
 from .step_errors import StepErrors
 from .steps import Steps
 from .versions import has_saved_any, hold_for, version_of
@@ -52,6 +52,8 @@ State: TypeAlias = Literal["open", "aborted", "finishing", "cancelled", "over"]
 class Attempt:
     """One run of a job's handler, from its start until the cluster has accepted or refused the outcome."""
 
+    text: str
+    """The JSON of the job, as the sidecar has sent it."""
     patience: Patience
     spoiled_jobs: SpoiledJobs
     """Held (paused) jobs whose handler the worker must not run again. The worker's attempts share this object."""
@@ -66,9 +68,7 @@ class Attempt:
         self.on_error: OnError | None = caller.on_error
         self.warned: set[str] = set()
         """Keys of the warnings that the worker has already reported, so that each is reported once."""
-        self.version = 1
-        self.worker_version: int | None = None
-        """The worker's workflow version, or None. Only a worker with a version pauses jobs whose steps do not fit."""
+        self.version = self.worker_version = 1
         self.has_returned = False
         self.has_work_ended = False
         """Whether the handler and its steps have ended. The progress may not be written yet."""
@@ -135,13 +135,12 @@ class Attempt:
 
     async def run(self, handler: Handler) -> Outcome:
         """Runs the handler, unless this worker cannot continue the job. Returns the outcome to send."""
-        self.version = version_of(self.job, of_worker := self.worker_version or 1)
+        self.version = version_of(self.job, of_worker := self.worker_version)
         if self.version > of_worker:
             reason = f"it has version {self.version}, and the worker only version {of_worker}"
             return hold_for(reason, forNewerWorker=True)
-        fingerprint = b"" if self.worker_version is None else fingerprint_of(self.job)
-        if fingerprint in self.spoiled_jobs:
-            return self.spoiled_jobs[fingerprint]
+        if self.spoiled_jobs and (hold := self.spoiled_jobs.hold_of(self.text)) is not None:
+            return hold
         enter_handler(self)
         outcome = None
         try:
@@ -158,7 +157,7 @@ class Attempt:
             self.report(error)
         outcome = outcome or await self._run(handler)
         if self._steps is not None and self._steps.callers.has_refused_work and (hold := self._steps.ending.suspension):
-            self.spoiled_jobs.add(fingerprint, hold)
+            self.spoiled_jobs.add(self.text, hold)
         return outcome
 
     async def _run(self, handler: Handler) -> Outcome:
@@ -185,8 +184,7 @@ class Attempt:
             return self._steps.ending.suspension
         if raised is not None:
             self._error = raised
-            if self._steps is None or raised is not self._steps.ending.reported_mistake:
-                self.report(raised)
+            self.report(raised)
             return failure_of(raised) if self._errors is None else self._errors.failure_of(raised)
         if self._steps is not None:
             self._steps.errors.go_on(self._steps.errors.handler)
@@ -203,10 +201,9 @@ class Attempt:
     def _end_of(self, raised: BaseException | None) -> Stop | None:
         """Returns how the handler has ended the job: by returning, or by its last failure.
 
-        `Steps.close` then checks that no saved step was skipped. Returns None if the worker has no workflow version, or
-        if the job will run again anyway.
+        `Steps.close` then checks that no saved step was skipped. Returns None if the job will run again anyway.
         """
-        if self.worker_version is None or self.reason is not None or _is_shutdown(raised):
+        if self.reason is not None or _is_shutdown(raised):
             return None
         if raised is None:
             return Stop("returned")
@@ -217,8 +214,6 @@ class Attempt:
     async def finish(self, outcome: Outcome) -> None:
         """Sends the outcome until the cluster has it, or no longer wants it."""
         self.state = "finishing"
-        if self._steps is not None:
-            await self._steps.report_changed_path(outcome)
         pause = FIRST_PAUSE
         # Set after `store-full`. A full store may take the job from this attempt, which then needs no second report.
         lacks_room = False

@@ -37,11 +37,11 @@ _mark: ContextVar[Mark | None] = ContextVar("raft_sidecar_mark")
 class Branches:
     """Tracks the threads and tasks that call steps or waits, to decide which calls later runs must repeat."""
 
-    def __init__(self, callers: Callers, only_warns: bool) -> None:
+    def __init__(self, callers: Callers) -> None:
         self.has_threads = False
         """A thread other than the handler's has made a call."""
         self.has_cancelled_call = False
-        self._callers, self._only_warns = callers, only_warns
+        self._callers = callers
         self._lock = threading.Lock()
         self._threads: set[threading.Thread] = set()
         self._in_call: set[threading.Thread] = set()
@@ -131,7 +131,7 @@ class Branches:
             if sys.version_info >= (3, 11) and any(not task.done() and task.cancelling() for task in self._tasks):
                 self.has_cancelled_call = True
 
-        if len(self._tasks) > 1 and not self._only_warns:
+        if len(self._tasks) > 1:
             if self._noticing is None or self._noticing.done():
                 self._noticing = spawn(notice())
             await within(math.inf, self._noticing)
@@ -141,8 +141,6 @@ class Branches:
 
         A cancelled step, or threads that run beside the handler, can make runs differ. Either invalidates `mark`.
         """
-        if self._is_unordered and self._only_warns:
-            return mark and "threaded"
         return None if self._is_unordered or self.has_cancelled_call else mark
 
     @property

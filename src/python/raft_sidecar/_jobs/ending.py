@@ -40,7 +40,6 @@ class Ending:
     def __init__(self, attempt: Owner, writes: Writes, callers: Callers, on_hold: Callable[[], None]) -> None:
         self.suspension: Outcome | None = None
         self.is_held = False
-        self.reported_mistake: Exception | None = None
         self._attempt, self._writes, self._callers, self._on_hold = attempt, writes, callers, on_hold
         self._timer: asyncio.TimerHandle | None = None
 
@@ -68,18 +67,14 @@ class Ending:
             self._on_hold()
 
     async def mistaken(self, name: str | None, error: Exception) -> NoReturn:
-        """Raises for a misuse of the job's API, such as a step name that is used twice.
+        """Holds the job for a misuse of its API, such as a step name that is used twice, and raises.
 
-        If the worker has a version, the job is held instead, so that an `except` cannot undo other steps.
+        An `except` could otherwise take the mistake for a failed step, and undo other steps.
         """
-        if self._attempt.worker_version is not None:
-            step = name if is_name(name) else getattr(self._callers.work, "name", None)
-            reason = f"the handler has made a wrong call. {text_of(error)}"
-            self.hold(reason, step, "The job continues when a corrected release runs it")
-            await self.raise_if_ended()
-        elif self.reported_mistake is None:
-            self.reported_mistake = error
-            self._attempt.report(error)
+        step = name if is_name(name) else getattr(self._callers.work, "name", None)
+        reason = f"the handler has made a wrong call. {text_of(error)}"
+        self.hold(reason, step, "The job continues when a corrected release runs it")
+        await self.raise_if_ended()
         raise error
 
     async def raise_if_ended(self) -> None:

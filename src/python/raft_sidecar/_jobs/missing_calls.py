@@ -1,4 +1,4 @@
-"""A run of a job with a version may begin no new step until it has repeated the steps and waits of earlier runs.
+"""A run of a job may begin no new step until it has repeated the steps and waits of earlier runs.
 
 Suppose that a release adds `check-stock` before `ship`, and forgets to raise its version. An order that has shipped
 reaches `check-stock` before it has repeated `ship`. The new step blocks, so `ship` is never called, and the job is held
@@ -20,7 +20,7 @@ _KINDS = {records.SUCCESS: "step", records.FAILURE: "step", records.TRIES: "step
 
 
 class MissingCalls:
-    """The calls of earlier runs that this run has not repeated. Truthy while any remain. Empty without a version."""
+    """The calls of earlier runs that this run has not repeated. Truthy while any remain."""
 
     def __init__(self, attempt: Owner, saved: Records) -> None:
         self.all_made = future()
@@ -29,8 +29,6 @@ class MissingCalls:
         """Maps the kind and name of each missing call to the sequence number of its saved outcome, or to 0."""
         self._of_threads: list[tuple[str, str]] = []
         self._awaited: tuple[tuple[str, str], str] | None = None
-        if attempt.worker_version is None:
-            return
         pin = saved.get(records.PIN, "")
         for prefix, name, record in saved.marked(*_KINDS):
             self._missing[_KINDS[prefix], name] = number_of(record)

@@ -59,6 +59,4 @@ class Pin:
         release marked the steps of threads as certain to repeat (`sure`). A saved version would make later runs trust
         those wrong marks.
         """
-        if self._attempt.worker_version is None:
-            return False
         return self._is_saved or not (self._branches.has_threads and has_saved_any(self._attempt.job))

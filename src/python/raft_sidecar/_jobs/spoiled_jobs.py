@@ -8,15 +8,16 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-from typing import Any
 
+from .._session.session import event_of
 from .outcomes import Outcome
 
 _MAX_JOBS = 100_000
 
 
-def fingerprint_of(job: dict[str, Any]) -> bytes:
-    """New data may correct the call. Take it before the handler runs, which may change the data."""
+def _fingerprint_of(job_text: str) -> bytes:
+    """It includes the data, because new data may correct the call."""
+    job = event_of(job_text)
     text = repr((job["id"], job.get("addedAt")))
     with contextlib.suppress(RecursionError, ValueError):
         text += repr(job.get("data"))
@@ -24,6 +25,11 @@ def fingerprint_of(job: dict[str, Any]) -> bytes:
 
 
 class SpoiledJobs(dict[bytes, Outcome]):
-    def add(self, fingerprint: bytes, hold: Outcome) -> None:
+    """The methods take the text of the job's event, because a handler may change the parsed data."""
+
+    def add(self, job_text: str, hold: Outcome) -> None:
         if len(self) < _MAX_JOBS:
-            self[fingerprint] = hold
+            self[_fingerprint_of(job_text)] = hold
+
+    def hold_of(self, job_text: str) -> Outcome | None:
+        return self.get(_fingerprint_of(job_text))

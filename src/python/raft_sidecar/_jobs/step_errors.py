@@ -18,11 +18,11 @@ from .outcomes import MAX_ERROR_LENGTH, Outcome, causes_of, deciding_part_of, fa
 from .records import FAILURE, Record
 
 E = TypeVar("E", bound=BaseException)
-Kind: TypeAlias = Literal["mistake", "unsaved", "inner", "final", "children"]
+Kind: TypeAlias = Literal["mistake", "unsaved", "inner", "final"]
 """The source of an error.
 
 `mistake`: a misuse of the job's API. `unsaved`: a step's error that is not saved. `inner`: the same within the work of
-another step. `final`: a saved failure. `children`: failed child jobs, on a worker without a version.
+another step. `final`: a saved failure of a step or of children.
 """
 
 _MAX_WARNINGS = 100
@@ -183,7 +183,7 @@ class StepErrors:
             # otherwise need its own retry.
             if undone := [entry for entry in self.handler.undoable_entries() if entry != f"{FAILURE}{step}"]:
                 fields["deleteMeta"] = undone
-        elif finals := [origin for origin in origins if origin.kind in ("final", "children")]:
+        elif finals := [origin for origin in origins if origin.kind == "final"]:
             step = finals[0].step
             reason = "later steps rely on its failure"
             if step in self._futile:
@@ -195,7 +195,7 @@ class StepErrors:
     def _undoable_origins_of(self, error: BaseException, scope: Scope) -> list[_Origin]:
         """Returns the failed steps behind this error that a retry of the job may run again."""
         origins = [origin for origin in self._origins_of(error) if origin.step not in self._futile]
-        return [origin for origin in origins if origin.kind == "children" or origin.step in scope.undoable]
+        return [origin for origin in origins if origin.step in scope.undoable]
 
     def _origins_of(self, error: BaseException) -> list[_Origin]:
         """Returns the recorded step and kind for the error and for each of its causes that has them."""

@@ -26,7 +26,6 @@ from .delivery import Delivery
 from .ending import Ending, Stop
 from .missing_calls import MissingCalls
 from .outcomes import Outcome, is_caused_by_exit
-from .path import Path
 from .pin import Pin
 from .progress import PATIENCE, Progress
 from .records import Mark, Record, Records, now_ms, number_of
@@ -58,8 +57,7 @@ class Steps:
         self._writes = Writes(attempt)
         self._records = Records(self._job)
         self._delivery = Delivery(attempt.mark, self._records.highest)
-        self._path = Path(attempt, self._records, errors)
-        self.branches = Branches(self.callers, only_warns=attempt.worker_version is None)
+        self.branches = Branches(self.callers)
         self.ending = Ending(attempt, self._writes, self.callers, self._suspend_soon)
         self.together = Together(attempt, errors, self.callers)
         self._missing = MissingCalls(attempt, self._records)
@@ -89,10 +87,9 @@ class Steps:
         work.caller = await self._claim("step", work.name)
         async with self._checking(work.name):
             work.check(self.callers.work)
-            if self._attempt.worker_version is not None and not callable(work.function):
+            if not callable(work.function):
                 raise TypeError(f'Cannot run the step "{work.name}": give its work as a function')
         name = work.name = self._records.name_for("step", work.name)
-        self._path.steps.add(name)
         work.is_counted, work.mark = True, self._made("step", name)
         self._enter()
         if (saved := self._records.get(records.SUCCESS, name)) is not None:
@@ -161,7 +158,6 @@ class Steps:
         if work.error is None:
             self.errors.go_on(work.scope)
         elif not work.is_final:
-            work.mark = work.mark if self._attempt.worker_version else None
             await self._save_record(work, records.TRIES, {})
             await self._pause(work, work.pause())
         number, prefix = self._records.take_number(), records.SUCCESS if work.error is None else records.FAILURE
@@ -325,7 +321,7 @@ class Steps:
         await self._refuse_if_stopped()
         return self.together.results_of(branches)
 
-    # Checks that a job with a workflow version repeats the steps of its earlier runs
+    # Checks that a job repeats the steps of its earlier runs
 
     def _made(self, kind: str, name: str) -> Mark | None:
         """Notes that the handler has made this call. Returns the mark that tells whether later runs must repeat it."""
@@ -335,9 +331,8 @@ class Steps:
                 self._missing.excuse_threads()
             self._suspend_soon()
         mark = self.branches.mark_of_call(is_async=self._attempt.mark is not None)
-        if self._attempt.worker_version is not None and not self.branches.are_by_chance:
-            return mark if self.errors.kinds <= {"final"} else None
-        return mark if self._path.is_repeatable else None
+        # In a crowded pool, chance decides which branches a saved failure stops.
+        return mark if self.errors.kinds <= (set() if self.branches.are_by_chance else {"final"}) else None
 
     async def _admit(self, name: str) -> None:
         """Waits until a new step or new children may begin. The call must already count as in progress.
@@ -410,11 +405,10 @@ class Steps:
         mark, count = self._made("children", name), len(adds)
         if (earlier := self._records.get(records.CHILD_LIST, name)) is not None:
             # A job of an older workflow version keeps its saved number of children, because newer code may list others.
-            if self._attempt.version < (self._attempt.worker_version or 1) and isinstance(earlier.get("count"), int):
+            if self._attempt.version < self._attempt.worker_version and isinstance(earlier.get("count"), int):
                 count = earlier["count"]
             else:
-                # Fail only the attempt, not the job, because a worker of another release may pass the saved list. With
-                # a workflow version, the job is held (paused) instead.
+                # The job is held, because a worker of another release may pass the saved list.
                 async with self._checking(name, "unsaved"):
                     children.refuse_other_list(name, earlier, own)
             if self._records.is_open("children", name):
@@ -431,7 +425,7 @@ class Steps:
                 if len(found := await reading) < count:
                     await self._require_same_list(name, earlier or own, own)
                     await self._admit(name)
-                if (mark := self.branches.confirmed(mark)) is not None and self._attempt.worker_version is not None:
+                if (mark := self.branches.confirmed(mark)) is not None:
                     own[mark] = True
                 unsaved = own if earlier is None else None
                 adding = children.complete(self._writes, name, adds if len(found) < count else [], found, unsaved)
@@ -441,11 +435,10 @@ class Steps:
         try:
             return children.results_of(name, ended)
         except ChildrenError as error:
-            # With a workflow version, failed children count as a step's saved failure. Once a later step has begun, no
-            # retry runs them again, so every run takes the same path.
-            is_final = self._attempt.worker_version is not None
+            # Failed children count as a step's saved failure. Once a later step has begun, no retry runs them again, so
+            # every run takes the same path.
             scope.undoable.append(name)
-            self.errors.note(error, "final" if is_final else "children", name)
+            self.errors.note(error, "final", name)
             raise
 
     async def _require_same_list(self, name: str, earlier: Record, own: Record) -> None:
@@ -499,17 +492,12 @@ class Steps:
             self._missing.give_up()
             self._suspend_soon()
         settle(self._returned)
-        self._path.end(self._delivery.delivered if self._in_progress else math.inf)
         if self._in_progress:
             await within(math.inf, self._idle)
         self.ending.close()
         self._attempt.has_work_ended = True
         if self._progress is not None:
             await self._progress.close()
-
-    async def report_changed_path(self, outcome: Outcome) -> None:
-        """Warns if a handler without a workflow version has skipped steps that an earlier run has saved."""
-        await self._path.report(outcome, self._writes)
 
     @property
     def _is_over(self) -> bool:
@@ -550,15 +538,13 @@ class Steps:
                 raise RuntimeError(f'{cannot} within the step "{outer.name}": call it before or after the step')
         self._names.add(name)
         settle(self._next_call)
-        if (self._waits or self._in_progress or self.callers.is_in_pool) and self.callers.is_of_handler:
-            self._path.is_parallel = True
         self.together.warn_of_overlap()
         self.errors.go_on(scope := self.together.scope)
         return scope
 
     @contextlib.asynccontextmanager
     async def _checking(self, name: str | None, kind: Kind = "mistake") -> AsyncIterator[None]:
-        """Treats an exception in the block as a misuse of the job's API, which holds a job with a version."""
+        """Treats an exception in the block as a misuse of the job's API, which holds the job."""
         try:
             yield
         except Exception as error:

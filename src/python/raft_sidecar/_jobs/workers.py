@@ -49,7 +49,7 @@ class LocalWorker:
     on_error: OnError | None
     context: Context
     """Each handler runs in a copy of it."""
-    version: int | None
+    version: int
     state: Literal["starting", "working", "stopping"] = "starting"
     ready: asyncio.Future[SidecarError | None] = field(default_factory=future)
     drained: asyncio.Future[None] = field(default_factory=future)
@@ -99,7 +99,7 @@ class Workers:
     def start(self, worker: LocalWorker) -> None:
         if not isinstance(worker.slots, int) or not 1 <= worker.slots <= _MAX_SLOTS:
             raise ValueError(f"Cannot work with {worker.slots!r} slots: give a whole number from 1 to {_MAX_SLOTS}")
-        if worker.version is not None and not is_version(worker.version):
+        if not is_version(worker.version):
             raise ValueError(f"Cannot work with the version {worker.version!r}: give a whole number from 1")
         if self._is_closed:
             raise closed_error()
@@ -130,8 +130,10 @@ class Workers:
 
     # Events of the session
 
-    def _take(self, job: dict[str, Any]) -> None:
+    def _take(self, event: tuple[dict[str, Any], str]) -> None:
+        job, text = event
         attempt = Attempt(job, self._caller, self._session, self._transactions)
+        attempt.text = text
         if attempt.key in self._attempts or attempt.key in self._known:
             return
         self._attempts[attempt.key] = attempt
@@ -175,7 +177,7 @@ class Workers:
     def _begin(self, queue: _Queue, attempt: Attempt) -> bool:
         """Gives the job to the freest worker, if possible among those whose version suffices."""
         version, free = version_of(attempt.job), [one for one in queue.workers if _free_slots(one) > 0]
-        worker = max(free, key=lambda one: ((one.version or 1) >= version, _free_slots(one)), default=None)
+        worker = max(free, key=lambda one: (one.version >= version, _free_slots(one)), default=None)
         if worker is None:
             return False
         attempt.on_error, attempt.warned = worker.on_error, worker.warned

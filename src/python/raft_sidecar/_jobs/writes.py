@@ -33,7 +33,7 @@ class Owner(Protocol):
     mark: object | None
     warned: set[str]
     version: int
-    worker_version: int | None
+    worker_version: int
     patience: Patience
     trace: Trace | None
 

@@ -194,7 +194,7 @@ class Session:
                         if stream.over.done():
                             return
                         if text:
-                            self._take(stream, events.connection, kind, _event_of(text))
+                            self._take(stream, events.connection, kind, text)
                         if stream.is_mistaken:
                             stream.is_mistaken = False
                             # A new session holds nothing yet, so it can be dropped. A continued one would end with
@@ -209,8 +209,11 @@ class Session:
             if not stream.over.done() and not self._is_closed:
                 self._fail(error, failures)
 
-    def _take(self, stream: _Stream, connection: Connection, kind: str, event: dict[str, Any]) -> None:
-        if kind == "session":
+    def _take(self, stream: _Stream, connection: Connection, kind: str, text: str) -> None:
+        event = event_of(text)
+        if kind == "job":
+            self._emit(kind, (event, text))
+        elif kind == "session":
             self._begin(stream, connection, event)
         elif kind == "alive":
             until = event["untilMs"] / 1000
@@ -225,7 +228,7 @@ class Session:
                 self._extend(sent_at + event["validMs"] / 1000)
         elif kind in ("ended", "replaced"):
             self._end()
-        elif kind in ("job", "cancelled", "held", "lost", "released", "synced"):
+        elif kind in ("cancelled", "held", "lost", "released", "synced"):
             stream.is_synced |= kind == "synced"
             self._emit(kind, event)
 
@@ -324,7 +327,7 @@ def _is_socket_file(path: str, device_and_inode: str | None) -> bool:
     return f"{file.st_dev}:{file.st_ino}" == device_and_inode
 
 
-def _event_of(text: str) -> Any:
+def event_of(text: str) -> Any:
     try:
         return loads(text)
     except RecursionError:  # One job must not end the stream for all others.

@@ -130,7 +130,7 @@ test('workflows that began under release 0.8 with calls in parallel finish on th
 
   // The payment comes too late to change a path that has been chosen.
   for (const id of ids) for (const name of ['paid', 'closed']) await queue.send(id, name, name)
-  queue.work(handle, { version: 1, onError: (error) => codes.push(Object(error).code) })
+  queue.work(handle, { onError: (error) => codes.push(Object(error).code) })
   assert.equal(await queue.result('unawaited'), 'left')
   raft.queue<{ order: string }>('parts').work(({ data }) => works.push(`part ${data.order}`) && 2)
   for (const [id, result] of Object.entries(results)) assert.deepEqual(await queue.result(id), result, id)

@@ -2,48 +2,12 @@
 // their drivers come from the history.
 
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
-import { symlink } from 'node:fs/promises'
-import { join } from 'node:path'
-import { promisify } from 'node:util'
-import { build } from 'esbuild'
-import { project } from '../../../../scripts/build/compile.ts'
-import {
-  commitOfRelease,
-  extract,
-  previousRelease,
-  whyNoPreviousRelease,
-} from '../../../../scripts/harness/previous-release.ts'
+import { commitOfRelease, previousRelease, whyNoPreviousRelease } from '../../../../scripts/harness/previous-release.ts'
 import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
-import { go, type Language, pythons, typescript } from '../../../tools/languages/languages.ts'
+import { prepareEarlierDriver } from '../../../tools/languages/earlier-driver.ts'
+import { go, pythons, typescript } from '../../../tools/languages/languages.ts'
 import { hour, runStep, savedStep, suspend } from '../../../tools/languages/scenarios/steps.ts'
 import { assertHas, runScenarios, type Scenarios } from '../../../tools/languages/scene.ts'
-
-const drivers = 'test/tools/languages/drivers'
-
-async function prepare({ name }: Language, directory: string): Promise<readonly [string, ...string[]]> {
-  await extract(commitOfRelease(previousRelease), directory, ['src', 'package.json', drivers])
-  const cwd = join(directory, drivers)
-  if (name === 'go') {
-    await promisify(execFile)('go', ['build', '-buildvcs=false', '-o', 'driver', '.'], { cwd: join(cwd, 'go') })
-    return [join(cwd, 'go/driver')]
-  }
-  if (name === 'typescript') {
-    await symlink(join(project, 'node_modules'), join(directory, 'node_modules'))
-    const outfile = join(cwd, 'driver.mjs')
-    await build({
-      entryPoints: [join(cwd, 'driver.ts')],
-      outfile,
-      bundle: true,
-      packages: 'external',
-      platform: 'node',
-      format: 'esm',
-    })
-    return [process.execPath, outfile]
-  }
-  const manner = name.replace('python ', '')
-  return ['env', `PYTHONPATH=${join(directory, 'src/python')}`, 'python3', join(cwd, 'driver.py'), manner]
-}
 
 const scenarios: Scenarios = {
   async 'the previous release writes keys, and gets the reason of a refusal'(s) {
@@ -110,5 +74,6 @@ const scenarios: Scenarios = {
 
 for (const language of [typescript, ...pythons, go]) {
   const whyNot = () => whyNoPreviousRelease() || language.whyNot()
-  runScenarios({ ...language, whyNot, prepare: (directory) => prepare(language, directory) }, scenarios)
+  const prepare = (directory: string) => prepareEarlierDriver(language, commitOfRelease(previousRelease), directory)
+  runScenarios({ ...language, whyNot, prepare }, scenarios)
 }

@@ -86,8 +86,11 @@ function clientOf({ port, pass, kit }: Api) {
     await queue.update('a', { delay: 0 })
   }
 
+  /** Waits until the job `a` is held. */
+  const held = async () => (await reaches('delayed')).held ?? assert.fail('The job is not held')
+
   const reported = (code: string) => errors.filter((error) => Object(error).code === code).map(({ message }) => message)
-  return { raft, queue, kit, pass, errors, overlaps, reported, add, reaches, wake }
+  return { raft, queue, kit, pass, errors, overlaps, reported, add, reaches, wake, held }
 }
 
 /** The work of a step that always fails. */

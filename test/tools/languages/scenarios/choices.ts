@@ -1,9 +1,8 @@
-// Waiting for one of several messages, messages that stay unread, and a handler that changes its path.
+// Waiting for one of several messages, and messages that stay unread.
 
 import assert from 'node:assert/strict'
-import type { Fields } from '../protocol.ts'
 import { assertHas, type Scenarios } from '../scene.ts'
-import { hour, runStep, savedStep, suspend } from './steps.ts'
+import { assertHeld, hour, runStep, suspend } from './steps.ts'
 
 const answer = { name: 'answer', messages: ['cancel', 'paid'], timeout: hour }
 
@@ -15,8 +14,12 @@ export const choices: Scenarios = {
     await s.queue('send', { id: 'a', name: 'paid', value })
     await s.queue('send', { id: 'a', name: 'cancel' })
     await suspend(attempt, 'waitForAny', answer)
-    await suspend(await worker.next(), 'waitForAny', look)
-    await suspend(await worker.next(), 'waitFor', { name: 'paid', timeout: hour })
+    const second = await worker.next()
+    await second.call('waitForAny', answer)
+    await suspend(second, 'waitForAny', look)
+    const third = await worker.next()
+    for (const wait of [answer, look]) await third.call('waitForAny', wait)
+    await suspend(third, 'waitFor', { name: 'paid', timeout: hour })
     const last = await worker.next()
     assertHas(await last.call('waitForAny', answer), { received: true, name: 'paid', value })
     assertHas(await last.call('waitForAny', look), { received: true, name: 'cancel', value: null })
@@ -40,11 +43,10 @@ export const choices: Scenarios = {
     assertHas(await third.call('waitForAny', answer), { name: 'paid', value: 990 })
   },
 
-  async 'waitForAny with an empty list fails the job at once'(s) {
-    const { attempt } = await s.running({ minBackoff: hour })
-    await assert.rejects(attempt.call('waitForAny', { ...answer, messages: [] }), /message/)
-    attempt.end('rethrow')
-    assertHas(await s.jobWhen('a', 'failed'), { attempts: 1 })
+  async 'waitForAny with an empty list holds the job'(s) {
+    const { attempt } = await s.running()
+    await suspend(attempt, 'waitForAny', { ...answer, messages: [] })
+    assert.match(await assertHeld(s, { step: 'answer' }), /message/)
   },
 
   async 'an unread message adds a job, and its repeat says that it is unread'(s) {
@@ -66,22 +68,5 @@ export const choices: Scenarios = {
     await s.jobWhen('a', 'delayed')
     assertHas(await s.queue('runAllNow', { filter: { state: 'delayed', waitsForMessage: false } }), { count: 0 })
     assertHas(await s.queue('runAllNow', { filter: { state: 'delayed' } }), { count: 1, messageWaits: 1 })
-  },
-
-  async 'typescript, python asyncio, go: a handler with parallel calls that passes by a saved step gets a warning'(s) {
-    const { worker, attempt } = await s.running()
-    const calls = ['one', 'two'].map((name) => ({ call: 'sleep', args: { name, duration: hour } }))
-    await runStep(attempt, 'charge', 1)
-    await runStep(attempt, 'dispatch', 2)
-    await suspend(attempt, 'sleep', { name: 'nap', duration: 1 })
-    const second = await worker.next()
-    await savedStep(second, 'charge')
-    await suspend(second, 'together', { calls })
-    const timeline = (await s.jobWhen('a', 'delayed')).timeline as Fields[]
-    assert.deepEqual(
-      timeline.filter(({ passedBy }) => passedBy).map(({ name }) => name),
-      ['dispatch'],
-    )
-    await s.driver.until('the warning', () => s.driver.reports.find((text) => /passed by.*dispatch/s.test(text)))
   },
 }

@@ -34,7 +34,7 @@ async function nestedStep(scope: Scope, name: string): Promise<void> {
   await outer.value()
 }
 
-/** Each has two queues, such as `saved-none` for a worker without a version, and `saved-1`. */
+/** Each has two queues, such as `saved-none`, whose job began without a version, and `saved-1`. */
 const trials: Readonly<Record<string, Trial>> = {
   saved: refunded(failing('invoice')),
   unsaved: refunded(failing('invoice', {})),
@@ -82,7 +82,7 @@ export const earlierGo: Scenarios = {
           hasWorker = true
           // This ends the snooze or the earliest wait.
           if ((await own.job('a')).state === 'delayed') await own.queue('update', { id: 'a', delay: 0 })
-          return await own.work({ version }).next()
+          return await own.work().next()
         }
         await trial(own, next).catch((cause) => {
           throw new Error(`In the queue ${own.name}: ${cause.message}`, { cause })

@@ -7,6 +7,7 @@ import { until } from '../../../../scripts/harness/until.ts'
 import { validMs } from '../../../../src/server/node/services/sessions/local-session.ts'
 import type { Call, Scope } from '../protocol.ts'
 import { assertHas, type Scenarios, type Scene } from '../scene.ts'
+import { runStep } from './steps.ts'
 
 /** Moves the monotonic clock of a node an hour ahead at SIGUSR2, as the sleep of a Mac does. */
 const jumpingClock = `
@@ -65,7 +66,7 @@ export const outages: Scenarios = {
   async 'a step waits while its node is down, and runs in the same attempt after the restart'(s) {
     const cluster = await s.startCluster({ size: 1 })
     await Promise.all([s.start(), cluster.serve()])
-    const [holder, { attempt }] = await Promise.all([s.lock().next(), s.running()])
+    const [holder, { attempt }] = await Promise.all([s.lock().next(), afterFirstStep(s)])
     await cluster.kill('n1')
     const step = await unconfirmedStep(holder, attempt)
     cluster.start('n1')
@@ -77,7 +78,7 @@ export const outages: Scenarios = {
 
   async 'a job that is cancelled while its node is frozen does not begin its next step'(s) {
     const { cluster, own } = await startOnThree(s, ([url]) => url)
-    const [holder, { attempt }] = await Promise.all([s.lock().next(), s.running()])
+    const [holder, { attempt }] = await Promise.all([s.lock().next(), afterFirstStep(s)])
     cluster.signal(own.id, 'SIGSTOP')
     // The node may have asked a quorum just before it froze. That answer rightly confirms the session for this long.
     const expired = sleep(validMs + 100)
@@ -131,6 +132,13 @@ export const outages: Scenarios = {
       (s: Scene) => loseSession(s, signal),
     ]),
   ),
+}
+
+/** A first step waits until the version is saved, which would hide whether a step waits for the session. */
+async function afterFirstStep(s: Scene): Promise<{ readonly attempt: Scope }> {
+  const { attempt } = await s.running()
+  await runStep(attempt, 'charge', 1)
+  return { attempt }
 }
 
 /** Calls a step once the loss of the lock shows that the session is not confirmed. Its work must not begin. */

@@ -5,7 +5,7 @@ import { createClient } from '../../../../src/js/client/client.ts'
 import type { Call, Fields, Scope } from '../protocol.ts'
 import { NodeProxy } from '../proxy.ts'
 import { assertHas, type Scenarios, type Scene } from '../scene.ts'
-import { hour, runStep, savedStep, suspend, suspended } from './steps.ts'
+import { assertHeld, hour, runStep, savedStep, suspend, suspended } from './steps.ts'
 
 const nap = { name: 'nap', duration: 1 }
 
@@ -82,6 +82,7 @@ export const replays: Scenarios = {
     const second = await worker.next()
     await assert.rejects(savedStep(second, 'card'), /declined/)
     assert.equal(await savedStep(second, 'wallet'), 'paid')
+    await second.call('sleep', nap)
     second.end('rethrow')
     const job = await s.jobWhen('a', 'failed')
     assertHas(job, { attempts: 1, failedStep: 'card' })
@@ -107,20 +108,19 @@ export const replays: Scenarios = {
     await s.driver.until('the warning', () => s.driver.reports.find((text) => /franking.*attempts/s.test(text)))
   },
 
-  async 'typescript, go: a backoff of a step without attempts fails the job at once'(s) {
-    const { attempt } = await s.running({ minBackoff: hour })
-    const step = attempt.begin('step', { name: 'ship', minBackoff: 1 })
-    await assert.rejects(step.next(), /has ended.*ship.*attempt/)
-    attempt.end('rethrow')
-    assertHas(await s.jobWhen('a', 'failed'), { attempts: 1 })
+  async 'typescript, go: a backoff of a step without attempts holds the job'(s) {
+    const { attempt } = await s.running()
+    await suspend(attempt, 'step', { name: 'ship', minBackoff: 1 })
+    assert.match(await assertHeld(s, { step: 'ship' }), /ship.*attempt/)
   },
 
-  async 'a name that is used twice fails the job at once'(s) {
-    const { attempt } = await s.running({ minBackoff: hour })
+  async 'a name that is used twice holds the job, although the handler catches it'(s) {
+    const { attempt } = await s.running()
     await runStep(attempt, 'paid', 1)
-    await assert.rejects(attempt.call('waitFor', { name: 'paid', timeout: hour }), /paid/)
-    attempt.end('rethrow')
-    assertHas(await s.jobWhen('a', 'failed'), { attempts: 1 })
+    await assert.rejects(attempt.call('waitFor', { name: 'paid', timeout: hour }), suspended)
+    await assert.rejects(savedStep(attempt, 'refund'), suspended)
+    attempt.end('return')
+    assert.match(await assertHeld(s, { step: 'paid' }), /paid/)
   },
 
   async 'another list of children with the same length is refused'(s) {
@@ -130,7 +130,8 @@ export const replays: Scenarios = {
     await suspend(attempt, 'children', listOf('one', 'two'))
     const children = s.work({ queue })
     for (const value of [1, 2]) (await children.next()).end('return', { value })
-    await assert.rejects((await worker.next()).call('children', listOf('two', 'one')), /parts.*earlier/s)
+    await suspend(await worker.next(), 'children', listOf('two', 'one'))
+    assert.match(await assertHeld(s, { step: 'parts' }), /parts.*earlier/s)
   },
 
   async 'the outcome of children stays when a failed child is retried later'(s) {
@@ -181,7 +182,8 @@ export const replays: Scenarios = {
     assert.equal(await savedStep(second, 'was-sleep'), 2)
     await second.call('sleep', sleep)
     const entries = Object.keys(Object((await s.job('a')).meta)).sort()
-    assert.deepEqual(entries, ['step:was-sleep', 'step:was-sleep~step', 'step:was-step', 'step:was-step~sleep'])
+    const steps = ['step:was-sleep', 'step:was-sleep~step', 'step:was-step', 'step:was-step~sleep']
+    assert.deepEqual(entries, ['path!', ...steps])
   },
 
   async 'new data repeats the finished steps, unless the update keeps them'(s) {

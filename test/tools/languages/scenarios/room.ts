@@ -12,6 +12,8 @@ export const room: Scenarios = {
     const { worker, attempt: lead } = await s.running(undefined, { slots: 2 })
     await s.add('other')
     const other = await worker.next()
+    // Its first step saves its version, which needs room too.
+    await runStep(other, 'first', 1)
     await s.queue('configure', { settings: { concurrency: 1 } })
     await runStep(lead, 'large', 'x'.repeat(185_000))
     await suspend(lead, 'waitFor', { name: 'go', timeout: hour })
@@ -26,6 +28,7 @@ export const room: Scenarios = {
     const woken = await worker.next()
     assertHas(woken.given, { id: 'a' })
     await savedStep(woken, 'large')
+    await woken.call('waitFor', { name: 'go', timeout: hour })
     woken.end('return')
     assertHas((await worker.next()).given, { id: 'other', attempt: 1 })
     assert.equal(s.driver.reports.length, 1)

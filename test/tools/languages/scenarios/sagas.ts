@@ -145,7 +145,7 @@ class Shop {
     await queue.configure({ onUnread: { queue: unread }, onFailure: { queue: refunds } })
     await this.#raft.queue(parts).configure({ attempts: 1 })
     for (const id of this.orders.keys()) await queue.add({ id }, { id, attempts: 1 })
-    const workers = [orders, parts, refunds].map((queue) => this.#scene.work({ queue, slots: 99, version: 1 }))
+    const workers = [orders, parts, refunds].map((queue) => this.#scene.work({ queue, slots: 99 }))
     const errors: unknown[] = []
     let running = 0
     for (let round = 0, isOpen = true; isOpen; round++) {

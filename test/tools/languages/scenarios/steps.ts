@@ -1,8 +1,9 @@
 // Steps, sleeps and children: a handler runs again from the top, and gets what earlier attempts have saved.
 
 import assert from 'node:assert/strict'
+import { until } from '../../../../scripts/harness/until.ts'
 import type { Fields, Scope } from '../protocol.ts'
-import { assertHas, type Scenarios } from '../scene.ts'
+import { assertHas, type Scenarios, type Scene } from '../scene.ts'
 
 export const hour = 3_600_000
 export const suspended = { code: 'job-suspended' }
@@ -24,6 +25,16 @@ export async function savedStep(attempt: Scope, name: string): Promise<unknown> 
 export async function suspend(attempt: Scope, call: string, args: Fields): Promise<void> {
   await assert.rejects(attempt.call(call, args), suspended)
   attempt.end('rethrow')
+}
+
+/** Waits until the run of the job `a` has ended, and returns why the job is held. */
+export async function assertHeld(s: Scene, expected: Fields): Promise<string> {
+  const job = await until('the run to end', () =>
+    s.job('a').then((job) => job.state !== 'running' && job.state !== 'waiting' && job),
+  )
+  assertHas(job, { state: 'delayed', attempts: 0 })
+  assertHas(job.held, expected)
+  return Object(job.held).reason
 }
 
 export const steps: Scenarios = {
@@ -66,10 +77,9 @@ export const steps: Scenarios = {
     assertHas(await s.key(s.name), { value: 1 })
   },
 
-  async 'a name for two steps is refused, and a result that is not JSON fails the job at once'(s) {
+  async 'a result that is not JSON fails the job at once'(s) {
     const { attempt } = await s.running()
     await runStep(attempt, 'charge', 1)
-    await assert.rejects(attempt.call('step', { name: 'charge' }), /charge/)
     const step = attempt.begin('step', { name: 'draw' })
     ;(await step.next()).end('return', { invalid: true })
     await assert.rejects(step.value())

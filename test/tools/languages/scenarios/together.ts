@@ -72,7 +72,7 @@ const nap = { name: 'nap', duration: hour }
 export const together: Scenarios = {
   async 'together returns the results in the order of its branches, also nested, in a step, and for none'(s) {
     const driver = await s.start()
-    const { attempt } = await s.running({}, { version: 1 })
+    const { attempt } = await s.running()
     const [second, first] = inTurn(running('b'), running('a'))
     const nested: Steering = async (branch) =>
       branch.end('return', { value: await inBranches(s, branch, [first, second]) })
@@ -102,7 +102,7 @@ export const together: Scenarios = {
   },
 
   async 'a retry runs the failed steps of together again, although another branch has continued'(s) {
-    const { worker, attempt } = await s.running({}, { version: 1 })
+    const { worker, attempt } = await s.running()
     const nested = passingOn((branch) =>
       assert.rejects(inBranches(s, branch, [failing('invoice'), failing('mail')]), /no invoice/),
     )
@@ -137,7 +137,7 @@ export const together: Scenarios = {
   async 'a retry undoes no failure of together if another branch has compensated, also nested or with its own error'(
     s,
   ) {
-    const worker = s.work({ version: 1 })
+    const worker = s.work()
     for (const id of ['rethrown', 'own', 'nested']) {
       const refunding: Steering = async (branch) => {
         await failStep(branch, 'invoice')
@@ -161,7 +161,7 @@ export const together: Scenarios = {
     }
   },
 
-  async 'a retry does not run failed children again if another branch has compensated, even without a version'(s) {
+  async 'a retry does not run failed children again if another branch has compensated'(s) {
     const { worker, attempt } = await s.running()
     const queue = `${s.name}-children`
     const parts = { name: 'parts', jobs: [{ queue, data: 1 }] }
@@ -179,6 +179,8 @@ export const together: Scenarios = {
     await s.queue('retry', { id: 'a' })
     const last = await worker.next()
     await assert.rejects(last.call('children', parts), { failed: [0] })
+    await failStep(last, 'invoice')
+    await savedStep(last, 'refund')
     last.end('return')
     await s.jobWhen('a', 'done')
     assertHas(await s.queue('list', { queue, filter: {} }), [{ isFailureUsed: true }])
@@ -228,7 +230,7 @@ export const together: Scenarios = {
     const driver = await s.start()
     const events = driver.begin('events', { queue: s.name })
     await events.item('synced')
-    const { worker, attempt } = await s.running({}, { version: 1 })
+    const { worker, attempt } = await s.running()
     await assert.rejects(inBranches(s, attempt, inTurn(running('ship'), calling('sleep', nap))), suspended)
     attempt.end('rethrow')
     await s.jobWhen('a', 'delayed')
@@ -246,43 +248,38 @@ export const together: Scenarios = {
     assertHas(await s.queue('list', { filter: { held: false } }), [{ id: 'b' }])
   },
 
-  async 'one retry runs the failed children of all branches again, with and without a version'(s) {
+  async 'one retry runs the failed children of all branches again'(s) {
     const queue = `${s.name}-children`
     const children = s.work({ queue })
     const list = (name: string) => ({ name, jobs: [{ queue, data: name }] })
-    for (const [id, options] of Object.entries({ a: { version: 1 }, b: {} })) {
-      await s.add(id)
-      const worker = s.work(options)
-      const attempt = await worker.next()
-      // The steering of a branch could come too late for a wait, so the first runs add the lists one after the other.
-      await suspend(attempt, 'children', list('x'))
-      ;(await children.next()).end('fail', { message: 'sold out', retryIn: 'never' })
-      const second = await worker.next()
-      await assert.rejects(second.call('children', list('x')), /sold out/)
-      await suspend(second, 'children', list('y'))
-      ;(await children.next()).end('fail', { message: 'sold out', retryIn: 'never' })
-      const third = await worker.next()
-      const branches = inTurn(soldOut(list('x')), soldOut(list('y')))
-      await assert.rejects(inBranches(s, third, branches), /sold out/)
-      third.end('rethrow')
-      await s.jobWhen(id, 'failed')
-      await s.queue('stop')
-      await s.hasSlots(0)
-      await s.queue('retry', { id })
-      for (const data of ['x', 'y']) {
-        const child = await children.next()
-        assertHas(child.given, { data })
-        child.end('return')
-      }
-      await s.jobWhen(id, 'waiting')
-      await s.queue('remove', { id })
+    const { worker, attempt } = await s.running()
+    // The steering of a branch could come too late for a wait, so the first runs add the lists one after the other.
+    await suspend(attempt, 'children', list('x'))
+    ;(await children.next()).end('fail', { message: 'sold out', retryIn: 'never' })
+    const second = await worker.next()
+    await assert.rejects(second.call('children', list('x')), /sold out/)
+    await suspend(second, 'children', list('y'))
+    ;(await children.next()).end('fail', { message: 'sold out', retryIn: 'never' })
+    const third = await worker.next()
+    const branches = inTurn(soldOut(list('x')), soldOut(list('y')))
+    await assert.rejects(inBranches(s, third, branches), /sold out/)
+    third.end('rethrow')
+    await s.jobWhen('a', 'failed')
+    await s.queue('stop')
+    await s.hasSlots(0)
+    await s.queue('retry', { id: 'a' })
+    for (const data of ['x', 'y']) {
+      const child = await children.next()
+      assertHas(child.given, { data })
+      child.end('return')
     }
+    await s.jobWhen('a', 'waiting')
   },
 
   async 'an older job that lacks a child is held if the list has another order'(s) {
     const queue = `${s.name}-children`
     const pay = (...all: string[]) => ({ name: 'pay', jobs: all.map((data) => ({ queue, data })) })
-    const { worker, attempt } = await s.running({}, { version: 1 })
+    const { worker, attempt } = await s.running()
     await suspend(attempt, 'children', pay('A', 'B'))
     await s.jobWhen('a', 'blocked')
     const [first] = (await s.ask(`jobs/${s.name}/a/children`)).children as Fields[]

@@ -1,16 +1,15 @@
 // A job keeps its version, and is held when its handler leaves the path of earlier runs.
 
 import assert from 'node:assert/strict'
-import { until } from '../../../../scripts/harness/until.ts'
 import type { Call, Fields, Scope } from '../protocol.ts'
 import { assertHas, type Scenarios, type Scene } from '../scene.ts'
-import { hour, runStep, savedStep, suspend, suspended } from './steps.ts'
+import { assertHeld, hour, runStep, savedStep, suspend, suspended } from './steps.ts'
 
 const nap = { name: 'nap', duration: hour }
 
 /** Runs the job `a`, which has one attempt, through the step and into a sleep. */
-async function asleepAfter(s: Scene, step: string, options: Fields): Promise<Call> {
-  const { worker, attempt } = await s.running({ attempts: 1 }, options)
+async function asleepAfter(s: Scene, step: string): Promise<Call> {
+  const { worker, attempt } = await s.running({ attempts: 1 })
   await runStep(attempt, step, 1)
   await suspend(attempt, 'sleep', nap)
   await s.jobWhen('a', 'delayed')
@@ -29,17 +28,9 @@ async function wake(s: Scene, worker: Call): Promise<Scope> {
   return await worker.next()
 }
 
-async function assertHeld(s: Scene, expected: Fields): Promise<void> {
-  const job = await until('the run to end', () =>
-    s.job('a').then((job) => job.state !== 'running' && job.state !== 'waiting' && job),
-  )
-  assertHas(job, { state: 'delayed', attempts: 0 })
-  assertHas(job.held, expected)
-}
-
 /** Returns a run that has just got the error of its failed child, and a function that repeats the call. */
 async function afterFailedChild(s: Scene) {
-  const { worker, attempt } = await s.running({}, { version: 1 })
+  const { worker, attempt } = await s.running()
   const queue = `${s.name}-children`
   const parts = { name: 'parts', jobs: [{ queue, data: 1 }] }
   await suspend(attempt, 'children', parts)
@@ -87,8 +78,8 @@ export const versions: Scenarios = {
     assertHas((await worker.next()).given, { version: 3 })
   },
 
-  async 'a job that has begun without a version has version 1'(s) {
-    await asleepAfter(s, 'ship', {})
+  async 'a job keeps the default version 1 under a worker with a higher one'(s) {
+    await asleepAfter(s, 'ship')
     assertHas((await wake(s, await deploy(s, { version: 2 }))).given, { version: 1 })
   },
 
@@ -111,7 +102,7 @@ export const versions: Scenarios = {
 
   async 'a new step without a new version holds the job, and starts no undo'(s) {
     const driver = await s.start()
-    const second = await wake(s, await asleepAfter(s, 'ship', { version: 1 }))
+    const second = await wake(s, await asleepAfter(s, 'ship'))
     await assert.rejects(savedStep(second, 'check-stock'), suspended)
     await assert.rejects(savedStep(second, 'refund'), suspended)
     second.end('return')
@@ -121,7 +112,7 @@ export const versions: Scenarios = {
   },
 
   async 'a release that asks what is saved repairs a forgotten version'(s) {
-    const second = await wake(s, await asleepAfter(s, 'check-stock', { version: 1 }))
+    const second = await wake(s, await asleepAfter(s, 'check-stock'))
     await suspend(second, 'children', { name: 'parts', jobs: [{ queue: `${s.name}-children`, data: 1 }] })
     await assertHeld(s, { step: 'parts' })
     assert.ok(!(await s.call('count', { queue: `${s.name}-children`, filter: {} })))
@@ -135,8 +126,8 @@ export const versions: Scenarios = {
     assertHas(await s.jobWhen('a', 'done'), { held: null, attempts: 1 })
   },
 
-  async 'with a version, a run that lacks a wait cannot return, fail finally or begin another wait'(s) {
-    const worker = await asleepAfter(s, 'ship', { version: 1 })
+  async 'a run that lacks a wait cannot return, fail finally or begin another wait'(s) {
+    const worker = await asleepAfter(s, 'ship')
     const ends: ((run: Scope) => unknown)[] = [
       (run) => run.end('return'),
       (run) => run.end('fail', { message: 'a new rule', retryIn: 'never' }),
@@ -151,8 +142,8 @@ export const versions: Scenarios = {
     }
   },
 
-  async 'with a version, a run may skip nested steps, and the fallback for an error that is not saved'(s) {
-    const { worker, attempt } = await s.running({}, { version: 1 })
+  async 'a run may skip nested steps, and the fallback for an error that is not saved'(s) {
+    const { worker, attempt } = await s.running()
     const outer = attempt.begin('step', { name: 'checkout' })
     const work = await outer.next()
     await runStep(work, 'charge', 1)
@@ -170,8 +161,8 @@ export const versions: Scenarios = {
     await s.jobWhen('a', 'done')
   },
 
-  async 'with a version, another list of children holds the job'(s) {
-    const { worker, attempt } = await s.running({}, { version: 1 })
+  async 'another list of children holds the job'(s) {
+    const { worker, attempt } = await s.running()
     const queue = `${s.name}-children`
     await suspend(attempt, 'children', { name: 'parts', jobs: [{ queue, data: 1 }] })
     ;(await s.work({ queue }).next()).end('return')
@@ -180,7 +171,7 @@ export const versions: Scenarios = {
   },
 
   async 'a raised version ends the hold for another list, and the job keeps the children that it has'(s) {
-    const { attempt } = await s.running({ attempts: 1 }, { version: 1 })
+    const { attempt } = await s.running({ attempts: 1 })
     const queue = `${s.name}-children`
     const listOf = (...data: number[]) => ({ name: 'parts', jobs: data.map((data) => ({ queue, data })) })
     await suspend(attempt, 'children', listOf(1, 2))
@@ -197,7 +188,7 @@ export const versions: Scenarios = {
   },
 
   async 'the order of keys in the data of a child does not count'(s) {
-    const { worker, attempt } = await s.running({}, { version: 1 })
+    const { worker, attempt } = await s.running()
     const queue = `${s.name}-children`
     await suspend(attempt, 'children', { name: 'parts', jobs: [{ queue, data: { a: 1, b: [{ c: 2, d: 3 }] } }] })
     ;(await s.work({ queue }).next()).end('return', { value: 7 })
@@ -205,8 +196,8 @@ export const versions: Scenarios = {
     assert.deepEqual(await (await worker.next()).call('children', { name: 'parts', jobs }), [7])
   },
 
-  async 'typescript, python: with a version, a mistyped duration holds the job, although the handler catches it'(s) {
-    const { attempt } = await s.running({}, { version: 1 })
+  async 'typescript, python: a mistyped duration holds the job, although the handler catches it'(s) {
+    const { attempt } = await s.running()
     await runStep(attempt, 'ship', 1)
     await assert.rejects(attempt.call('sleep', { name: 'nap', duration: '3 dayz' }), suspended)
     await assert.rejects(savedStep(attempt, 'refund'), suspended)
@@ -214,9 +205,9 @@ export const versions: Scenarios = {
     await assertHeld(s, { step: 'nap' })
   },
 
-  async 'with a version, a step that runs beside a mistaken call is saved before the hold'(s) {
+  async 'a step that runs beside a mistaken call is saved before the hold'(s) {
     const driver = await s.start()
-    const { worker, attempt } = await s.running({}, { version: 1 })
+    const { worker, attempt } = await s.running()
     const both = attempt.begin('together', { calls: ['a', 'b'].map((name) => ({ call: 'branch', args: { name } })) })
     const [one, other] = [await both.next(), await both.next()]
     const charge = one.begin('step', { name: 'charge' })
@@ -232,8 +223,8 @@ export const versions: Scenarios = {
     assert.equal(await savedStep(await wake(s, worker), 'charge'), 990)
   },
 
-  async 'with a version, a work that has made a wrong call does not run again until the job has new data'(s) {
-    const { worker, attempt } = await s.running({}, { version: 1 })
+  async 'a work that has made a wrong call does not run again until the job has new data'(s) {
+    const { worker, attempt } = await s.running()
     const charge = attempt.begin('step', { name: 'charge' })
     await suspend(await charge.next(), 'step', { name: 'charge' })
     await assert.rejects(charge.value(), suspended)
@@ -246,12 +237,12 @@ export const versions: Scenarios = {
     assertHas((await worker.next()).given, { data: 'corrected' })
   },
 
-  async 'with a version, a job keeps to its path after a caught failure of children'(s) {
+  async 'a job keeps to its path after a caught failure of children'(s) {
     const { worker, run, getFailure } = await afterFailedChild(s)
     await assertGuarded(s, worker, run, getFailure)
   },
 
-  async 'with a version, a retry runs failed children again, unless a later step relies on their failure'(s) {
+  async 'a retry runs failed children again, unless a later step relies on their failure'(s) {
     const { worker, children, parts, run, getFailure } = await afterFailedChild(s)
     run.end('rethrow')
     await s.jobWhen('a', 'failed')
@@ -268,8 +259,8 @@ export const versions: Scenarios = {
     assert.equal(children.scopes.length, 2)
   },
 
-  async 'with a version, a job keeps to its path after an error of an inner step that is not saved'(s) {
-    const { worker, attempt } = await s.running({}, { version: 1 })
+  async 'a job keeps to its path after an error of an inner step that is not saved'(s) {
+    const { worker, attempt } = await s.running()
     const quote = attempt.begin('step', { name: 'quote' })
     const work = await quote.next()
     const cache = work.begin('step', { name: 'cache' })
@@ -280,21 +271,19 @@ export const versions: Scenarios = {
     await assertGuarded(s, worker, attempt, (run) => savedStep(run, 'quote'))
   },
 
-  async 'without a version, a step that is passed by is reported, and the job continues'(s) {
-    const second = await wake(s, await asleepAfter(s, 'gift-wrap', {}))
-    second.end('return')
-    await s.jobWhen('a', 'done')
-    await s.driver.until('the warning', () =>
-      s.driver.reports.find((text) => /passed by.*gift-wrap.*`version`/is.test(text)),
-    )
+  async 'a renamed step holds the job, and does not charge again'(s) {
+    const second = await wake(s, await asleepAfter(s, 'charge'))
+    await assert.rejects(savedStep(second, 'pay'), suspended)
+    second.end('rethrow')
+    assert.match(await assertHeld(s, { step: 'pay' }), /without calling "charge"/)
   },
 
-  async 'without a version, a mistaken call is reported, although the handler catches it'(s) {
-    const { attempt } = await s.running()
-    await runStep(attempt, 'engrave', 1)
-    await assert.rejects(savedStep(attempt, 'engrave'), /engrave/)
-    attempt.end('return')
-    await s.jobWhen('a', 'done')
-    await s.driver.until('the report', () => s.driver.reports.find((text) => /engrave/.test(text)))
+  async 'a job without steps saves no version, even if it snoozes and reports progress'(s) {
+    const { worker, attempt } = await s.running()
+    await attempt.call('progress', { value: 1 })
+    await suspend(attempt, 'snooze', { duration: 1 })
+    assertHas((await worker.next()).given, { version: 1 })
+    const { meta, workflowVersion } = await s.job('a')
+    assert.deepEqual([Object(meta)['path!'], workflowVersion], [undefined, undefined])
   },
 }

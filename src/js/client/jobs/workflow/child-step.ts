@@ -67,7 +67,7 @@ function sortedJsonOf(value: unknown): string {
 /** Throws OtherListError if an earlier run has passed a different list of children to this call. */
 export function refuseOtherList(run: HandlerRun, call: ChildrenCall): void {
   // A worker with a higher version may pass a different list. The older job keeps the children that it has.
-  if (run.owner.version < (run.parts.version ?? 1)) return
+  if (run.owner.version < run.parts.version) return
   const difference = differenceOf(run, call)
   if (difference !== undefined) throw otherList(run, call.name, difference)
 }
@@ -170,7 +170,7 @@ async function add({ records }: HandlerRun, { name, jobs }: ChildrenCall, adds: 
  * Returns the results of the ended children. Throws ChildrenError if any has failed, and records where it came from.
  */
 function outcomeOf(
-  { errors, parts }: HandlerRun,
+  { errors }: HandlerRun,
   { name: step, scope }: ChildrenCall,
   ended: readonly ChildInfo[],
 ): Next<unknown[]> {
@@ -178,7 +178,6 @@ function outcomeOf(
     return { value: resultsOf(step, ended) }
   } catch (error) {
     scope.undoable.add(step)
-    if (parts.version === undefined) throw errors.note(error, { kind: 'children', step })
     // As for a step, a retry keeps this failure once a later step or wait relies on it. So every run of the handler
     // makes the same later calls.
     throw errors.note(error, { kind: 'final', step, scope, stack: errorTextOf(error).stack })

@@ -51,9 +51,9 @@ export type ErrorOrigin =
   | { readonly kind: 'final'; readonly step: string; readonly scope: Scope; readonly stack: string | undefined }
   /**
    * `unsaved` is a step's error that was not saved, and `inner` is the same inside another step's work, where the
-   * handler does not see it. `children` is a failure of children on a worker without a version.
+   * handler does not see it.
    */
-  | { readonly kind: 'unsaved' | 'inner' | 'children'; readonly step: string }
+  | { readonly kind: 'unsaved' | 'inner'; readonly step: string }
   /** An invalid call by the handler, which another attempt would repeat. */
   | { readonly kind: 'mistake'; readonly step: string | undefined }
 
@@ -93,9 +93,7 @@ export class Errors {
 
   /** Returns the step that has caused the error, if a retry of the job may run that step again. */
   undoableStepOf(error: unknown, scope: Scope): string | undefined {
-    return this.originsOf(error).find(({ kind, step = '' }) =>
-      kind === 'children' ? !this.futileSteps.has(step) : kind === 'final' && scope.undoable.has(step),
-    )?.step
+    return this.originsOf(error).find(({ kind, step = '' }) => kind === 'final' && scope.undoable.has(step))?.step
   }
 
   /** Returns the outcome of an attempt whose handler has ended with this error. `handler` is the handler's scope. */
@@ -111,7 +109,7 @@ export class Errors {
       const undone = handler.undoableEntries.filter((entry) => entry !== prefixes.failure + step)
       return { ...failure, retryIn: 'never', step, failedStep: step, undone }
     }
-    const final = origins.find(({ kind }) => kind === 'final' || kind === 'children')?.step
+    const final = origins.find(({ kind }) => kind === 'final')?.step
     if (final !== undefined) {
       const reason = this.futileSteps.has(final)
         ? 'another branch has failed in a way that no retry undoes'

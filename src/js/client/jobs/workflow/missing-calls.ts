@@ -1,11 +1,12 @@
-// Makes a versioned workflow repeat the steps and waits of its earlier runs before it may start a new one.
+// Makes a workflow repeat the steps and waits of its earlier runs before it may start a new one.
 //
 // Suppose that a release adds `check-stock` before `ship`, and forgets to raise its version. An order that has shipped
 // reaches `check-stock` while `ship` is missing. The new step waits, `ship` is never called, and the job is held: it
 // pauses and tries again later. Unchanged code waits too, when one branch has new work and another still replays. In
 // that case, the replaying branch soon makes the missing calls.
 //
-// Only the calls that every later run must make count as missing. path.ts explains which calls unchanged code may skip.
+// Unchanged code skips saved steps too: those in the work of a saved step, and the fallback for an error that does not
+// happen again. So only records with the mark `sure` count as missing.
 
 import { type Deferred, deferred } from '../../calls/waiting.ts'
 import { type Cancel, inBackgroundAfter } from '../../clock.ts'

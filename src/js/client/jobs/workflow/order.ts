@@ -30,7 +30,6 @@ export class Order {
   /** By number. Records of release 0.5 all have the number 0, and keep the order of their calls. */
   readonly #line: Place[] = []
   #isScheduled = false
-  #highestDelivered = 0
 
   constructor(highestSaved: number) {
     this.#nextNumber = highestSaved + 1
@@ -38,10 +37,6 @@ export class Order {
 
   get nextNumber(): number {
     return this.#nextNumber
-  }
-
-  get highestDelivered(): number {
-    return this.#highestDelivered
   }
 
   /** For an outcome that has just happened. `save` gets its number. */
@@ -56,10 +51,7 @@ export class Order {
     this.#line.splice(this.#line.findLastIndex((other) => other.number <= number) + 1, 0, place)
     return new Promise((resolve) => {
       const ready = () => {
-        place.deliver = () => {
-          this.#highestDelivered = Math.max(this.#highestDelivered, number)
-          resolve(outcome)
-        }
+        place.deliver = () => resolve(outcome)
         this.#schedule()
       }
       outcome.then(ready, ready)

@@ -15,8 +15,8 @@ export interface WorkerParts {
   readonly session: Session
   readonly transactions: Transactions
   readonly report: OnError
-  /** Only a worker that declares a version pins and holds its jobs. */
-  readonly version: number | undefined
+  /** The version of the worker. */
+  readonly version: number
   readonly patience: Patience
   readonly spoiledJobs: SpoiledJobs
 }

@@ -47,15 +47,15 @@ export class RecordWriter {
     return record === undefined ? undefined : Object(record)
   }
 
-  /** The records of these kinds with the mark `sure`, apart from those that a run has passed by with a warning. */
-  *sureOnes(kinds: readonly Kind[]): Iterable<{ kind: Kind; name: string; number: number }> {
+  /** The records of these kinds with the mark `sure`, apart from those with the stored mark `passed`. */
+  *sureOnes(kinds: readonly Kind[]): Iterable<{ kind: Kind; name: string }> {
     const { meta } = this.#owner.job
     for (const entry in meta) {
       const kind = kinds.find((one) => entry.startsWith(prefixes[one]))
       const record = Object(meta[entry])
       if (kind === undefined || !record.sure) continue
       const name = entry.slice(prefixes[kind].length)
-      if (this.get('passed', name) === undefined) yield { kind, name, number: numberOf(record) }
+      if (this.get('passed', name) === undefined) yield { kind, name }
     }
   }
 

@@ -111,8 +111,7 @@ export class Step {
       )
     }
     if (tries !== null) {
-      const sure = this.#run.parts.version === undefined ? undefined : this.#sure
-      await this.#saveError('tries', { ...tried, sure }, error, [])
+      await this.#saveError('tries', { ...tried, sure: this.#sure }, error, [])
       return { wait: { kind: 'backoff', name, durationMs: stepBackoffMs(tries, tried.attempts, error) } }
     }
     await order.addNew(async () => {})

@@ -89,7 +89,7 @@ export async function together(run: HandlerRun, { branches, scope, interrupt }: 
  */
 function mayNotRepeat({ errors }: HandlerRun, scope: Scope, error: unknown): boolean {
   if (scope.unsaved !== undefined) return true
-  return errors.originsOf(error).some(({ kind }) => kind !== 'final' && kind !== 'children')
+  return errors.originsOf(error).some(({ kind }) => kind !== 'final')
 }
 
 /**

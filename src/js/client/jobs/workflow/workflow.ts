@@ -17,7 +17,7 @@ import { ownError, SidecarError } from '../../error.ts'
 import { refuseWrongChildren } from '../children.ts'
 import type { ChildJob, StepContext, StepOptions, WaitOptions } from '../context.ts'
 import { errorTextOf } from '../error-text.ts'
-import { type FailedOutcome, type FinishChanges, metaLineOf, type RunResult, type Suspension } from '../outcomes.ts'
+import { type FailedOutcome, type FinishChanges, metaLineOf, type Suspension } from '../outcomes.ts'
 import { ProgressWriter } from '../progress.ts'
 import { children, childrenHashOf, OtherListError, refuseOtherList } from './child-step.ts'
 import { Errors, Scope } from './errors.ts'
@@ -25,7 +25,6 @@ import { type HoldRequest, suspensionOfHold } from './hold.ts'
 import { MissingCalls, type StopPoint } from './missing-calls.ts'
 import { Order } from './order.ts'
 import type { Owner, WorkerParts } from './owner.ts'
-import { Path } from './path.ts'
 import { Pin } from './pin.ts'
 import { isName, RecordWriter, SaveError, wantedName } from './records.ts'
 import type { HandlerRun } from './run.ts'
@@ -67,13 +66,8 @@ export class Workflow {
   /** Set when a wait, a snooze or a hold has ended the attempt. */
   suspension: Suspension | null = null
   readonly #run: HandlerRun
-  /**
-   * Detects saved steps that this run skips. It is set only on a worker without a `version`. A worker with a `version`
-   * has `#missing` and `#pin` instead.
-   */
-  readonly #path: Path | undefined
-  readonly #missing: MissingCalls | undefined
-  readonly #pin: Pin | undefined
+  readonly #missing: MissingCalls
+  readonly #pin: Pin
   readonly #handler = new Scope()
   readonly #names = new Set<string>()
   /** The open waits, in the order in which the handler has called them. */
@@ -89,7 +83,6 @@ export class Workflow {
   #end: StopPoint | undefined
   /** The error that calls reject with once the job is held. */
   #holdError: SidecarError | undefined
-  #reportedMistake: unknown
   /** Lets `close` wait until no call is in progress. */
   #closing: Deferred<void> | undefined
   /**
@@ -111,11 +104,8 @@ export class Workflow {
     const records = new RecordWriter(owner, parts)
     const order = new Order(records.highestNumber)
     this.#run = { owner, parts, records, order, errors: new Errors(), admit: (name) => this.#admit(name) }
-    if (parts.version === undefined) this.#path = new Path(this.#run)
-    else {
-      this.#missing = new MissingCalls(this.#run)
-      this.#pin = new Pin(this.#run)
-    }
+    this.#missing = new MissingCalls(this.#run)
+    this.#pin = new Pin(this.#run)
     const { signal } = owner
     // Lift the limit on abort listeners, because each step or wait in progress adds one.
     setMaxListeners(0, signal)
@@ -159,8 +149,7 @@ export class Workflow {
         throw new TypeError(`${cannot()} with several attempts within the step ${outer}: give them to the outer step`)
       }
       const recordName = this.#run.records.nameFor('step', name)
-      this.#path?.steps.add(recordName)
-      this.#missing?.made('step', recordName)
+      this.#missing.made('step', recordName)
       const isSure = scope === this.#handler && this.#run.errors.areAllFinal
       return new Step(this.#run, { name: recordName, act, tries, scope, isSure }).next()
     })
@@ -203,10 +192,10 @@ export class Workflow {
     return this.#call('children', name, (scope) => {
       refuseWrongChildren(name, jobs)
       const list = childrenHashOf(this.#run.parts.caller.json, jobs)
-      const isSure = this.#missing !== undefined && this.#run.errors.areAllFinal
+      const isSure = this.#run.errors.areAllFinal
       const call = { name, jobs: [...jobs], list, isSure, scope }
       refuseOtherList(this.#run, call)
-      this.#missing?.made('children', name)
+      this.#missing.made('children', name)
       return children(this.#run, call)
     })
   }
@@ -257,26 +246,9 @@ export class Workflow {
     this.#progressCalls.delete(released)
   }
 
-  /**
-   * Reports saved steps that this run has not called. A run that ends in a snooze or a retryable error is exempt,
-   * because it stops early.
-   */
-  async reportChangedPath(outcome: RunResult): Promise<void> {
-    const isComplete =
-      outcome.kind === 'suspended'
-        ? 'waits' in outcome.fields
-        : outcome.kind !== 'failed' || outcome.retryIn === 'never'
-    if (isComplete) await this.#path?.report()
-  }
-
   /** Warns if the handler has succeeded after catching a step's error that was not saved. */
   handlerSucceeded(): void {
     warnOfUnsavedError(this.#run, this.#handler)
-  }
-
-  /** Whether this error of an invalid call has gone to `onError` already, so that it is not reported twice. */
-  hasReported(error: unknown): boolean {
-    return error !== undefined && error === this.#reportedMistake
   }
 
   /** Returns the outcome of an attempt whose handler has thrown this error, including the step that caused it. */
@@ -290,8 +262,7 @@ export class Workflow {
    */
   handlerReturned(): void {
     this.#hasReturned = true
-    this.#path?.end({ hasCallsInProgress: this.#inProgress > 0 })
-    if (this.#missing?.count) this.#missing.moved()
+    if (this.#missing.count) this.#missing.moved()
     else if (this.#waits.length > 0) this.#rejectWaits(this.#endError())
   }
 
@@ -304,12 +275,12 @@ export class Workflow {
    */
   async close(end?: StopPoint): Promise<void> {
     this.handlerReturned()
-    if (this.#missing?.count && end !== undefined && !this.#isOver) {
+    if (this.#missing.count && end !== undefined && !this.#isOver) {
       this.#end = end
       this.#suspendSoon()
       await this.#missing.untilAllMade().catch(() => {})
     }
-    if (this.#waits.length > 0 || this.#missing?.count) this.#rejectWaits(this.#endError())
+    if (this.#waits.length > 0 || this.#missing.count) this.#rejectWaits(this.#endError())
     if (this.#inProgress > 0) {
       this.#closing = deferred()
       await this.#closing.promise
@@ -364,16 +335,10 @@ export class Workflow {
   }
 
   /**
-   * Reports a wrong call, and returns what the call throws. A job with a version is held, because a `catch` could take
-   * the mistake for a failed step and undo other steps.
+   * Holds the job for a wrong call, and returns what the call throws. A `catch` could otherwise take the mistake for a
+   * failed step, and undo other steps.
    */
   #mistaken(name: string | undefined, error: unknown): unknown {
-    const { owner, parts } = this.#run
-    if (parts.version === undefined) {
-      if (this.#reportedMistake === undefined) parts.report(error, owner.job)
-      this.#reportedMistake ??= error
-      return error
-    }
     const work = this.#work
     const reason = `the handler has made a wrong call. ${error instanceof Error ? error.message : inspect(error)}`
     this.#hold({ reason, step: isName(name) ? name : work?.name }, 'The job continues when a corrected release runs it')
@@ -385,8 +350,8 @@ export class Workflow {
    * Records that this run has reached the wait. Later runs must reach it too, unless an unsaved error came before it.
    */
   #noteWaitCalled(name: string): void {
-    if (this.#run.errors.areAllFinal) this.#pin?.sureWaits.push(name)
-    this.#missing?.made('wait', name)
+    if (this.#run.errors.areAllFinal) this.#pin.sureWaits.push(name)
+    this.#missing.made('wait', name)
   }
 
   /**
@@ -394,10 +359,10 @@ export class Workflow {
    * is saved. Returns undefined if the call may begin at once.
    */
   #admit(name: string): Promise<void> | undefined {
-    if (!this.#missing?.count) return this.#pin?.save()
+    if (!this.#missing.count) return this.#pin.save()
     this.#missing.blocked.push(name)
     this.#suspendSoon()
-    return this.#missing.untilAllMade().then(() => (this.#isOver ? this.#refuse() : this.#pin?.save()))
+    return this.#missing.untilAllMade().then(() => (this.#isOver ? this.#refuse() : this.#pin.save()))
   }
 
   /**
@@ -431,7 +396,7 @@ export class Workflow {
   /** Whether the calling code may begin no further step or wait, for example because the attempt was aborted. */
   get #isOver(): boolean {
     if (this.#run.owner.signal.aborted || this.#scope.interruption !== undefined) return true
-    if (this.#holdError === undefined && (!this.#hasReturned || this.#missing?.count)) return false
+    if (this.#holdError === undefined && (!this.#hasReturned || this.#missing.count)) return false
     // Even after the handler has returned or the job is held, a running step's work may call nested steps, unless it
     // has made an invalid call.
     const work = this.#work
@@ -489,21 +454,21 @@ export class Workflow {
   /** Rejects all open waits, and the steps that are blocked until the calls of earlier runs are repeated. */
   #rejectWaits(error: Error): void {
     for (const { ended } of this.#waits.splice(0)) ended.reject(error)
-    this.#missing?.giveUp(error)
+    this.#missing.giveUp(error)
   }
 
   /** Ends the attempt if it can make no more progress: only waits are left, or the workflow cannot continue. */
   #suspendSoon(): void {
     if (this.#holdError !== undefined) {
       if (this.#inProgress === 0 && !this.#run.owner.signal.aborted) this.#abort('the hold', this.#holdError)
-    } else if (this.#missing?.count) this.#holdIfStalled(this.#missing)
+    } else if (this.#missing.count) this.#holdIfStalled()
     else if (this.#hasOnlyWaitsLeft) {
       // Wait one turn of the event loop, so the handler can begin the step that follows a finished step.
       afterTurn(() => {
         if (!this.#hasOnlyWaitsLeft) return
         const waits = this.#waits.map(({ wait }) => wait)
         const suspension = suspensionOf(waits, this.#run.order.nextNumber)
-        this.#suspend(this.#pin?.addTo(suspension) ?? suspension)
+        this.#suspend(this.#pin.addTo(suspension))
       })
     }
   }
@@ -516,7 +481,8 @@ export class Workflow {
   }
 
   /** If no call can continue while calls of earlier runs are missing, starts the timer that puts the job on hold. */
-  #holdIfStalled(missing: MissingCalls): void {
+  #holdIfStalled(): void {
+    const missing = this.#missing
     if (this.#inProgress > missing.blocked.length) return
     const reached = [...missing.blocked, ...this.#waits.map(({ wait }) => wait.name)]
     // For the error message, prefer a call that no earlier run has made. Another branch may have stopped at an old

@@ -16,18 +16,18 @@ type Handler = Parameters<Queue['work']>[0]
 let queues = 0
 
 /** Returns a new queue whose job `w` has begun its handler, and has this state. */
-async function queueWith(t: TestContext, state: string, handler: Handler, version?: number) {
+async function queueWith(t: TestContext, state: string, handler: Handler) {
   const client = createClient({ url: url(), onError: () => {} })
   const queue = client.queue(`q${++queues}`)
   t.after(async () => {
     await queue.delete()
     await client.close()
   })
-  queue.work(handler, { stopOnSignals: false, onError: () => {}, ...(version && { version }) })
+  queue.work(handler, { stopOnSignals: false, onError: () => {} })
   await queue.add(1, { id: 'w', group: 'g' })
   await until(async () => {
     const job = await queue.get('w')
-    return job?.state === state && (version === undefined || job.workflowVersion === version)
+    return job?.state === state && (handler !== charging || job.workflowVersion === 1)
   })
   return queue
 }
@@ -74,24 +74,22 @@ async function assertWarns(create: () => Promise<Queue>, line: string, risk: Reg
   assert.match(JSON.parse(script.stderr).warning, risk)
 }
 
-for (const version of [1, undefined]) {
-  it(`\`cancel\` warns during the first step of a worker with the version ${version}`, async (t) => {
-    const create = () => queueWith(t, 'running', charging, version)
-    const one = /^Cancelled the running job w of \w+\n$/
-    await assertWarns(create, 'cancel QUEUE w', /is running, and its work .* may take effect/, one, { existed: true })
-    const many = /^Cancelled 1 job of \w+\n$/
-    await assertWarns(create, 'cancel QUEUE --group g', /1 job has begun work.*Cancelling undoes/, many, { count: 1 })
-  })
-}
+it('`cancel` warns during the first step', async (t) => {
+  const create = () => queueWith(t, 'running', charging)
+  const one = /^Cancelled the running job w of \w+\n$/
+  await assertWarns(create, 'cancel QUEUE w', /is running, and its work .* may take effect/, one, { existed: true })
+  const many = /^Cancelled 1 job of \w+\n$/
+  await assertWarns(create, 'cancel QUEUE --group g', /1 job has begun work.*Cancelling undoes/, many, { count: 1 })
+})
 
 it('`cancel` counts a job whose only step has failed', async (t) => {
-  const create = () => queueWith(t, 'delayed', inBackoff, 1)
+  const create = () => queueWith(t, 'delayed', inBackoff)
   const output = /^Cancelled 1 delayed job of \w+\n$/
   await assertWarns(create, 'cancel QUEUE --state delayed', /1 job has begun work/, output, { count: 1 })
 })
 
 it('every deletion of a failed workflow says that its refund may be owed', async (t) => {
-  const create = () => queueWith(t, 'failed', owingRefund, 1)
+  const create = () => queueWith(t, 'failed', owingRefund)
   const steps = /stay done: charge\. .*taken effect: (ship and refund|refund and ship)\. .*such as a refund, never runs/
   await assertWarns(create, 'cancel QUEUE w', steps, /^Deleted the failed job w of \w+\n$/, { existed: true })
   const risk = /1 job has begun work.*such as a refund, never runs/
@@ -104,7 +102,7 @@ it('every deletion of a failed workflow says that its refund may be owed', async
 })
 
 it('`edit --data` warns of the steps that run again, of those that never ran, and of the same id', async (t) => {
-  const create = () => queueWith(t, 'failed', owingRefund, 1)
+  const create = () => queueWith(t, 'failed', owingRefund)
   const risk =
     /may run again: charge, (ship and refund|refund and ship)\. .*never run.*idempotency key.*with a new id.*add --keep-steps/
   const output = /^Changed the job w of \w+\nWithout --keep-steps, .* run again: charge\n$/
@@ -112,7 +110,7 @@ it('`edit --data` warns of the steps that run again, of those that never ran, an
 })
 
 it('`edit --data -` asks before it reads the terminal to its end', async (t) => {
-  const queue = await queueWith(t, 'failed', owingRefund, 1)
+  const queue = await queueWith(t, 'failed', owingRefund)
   const order: string[] = []
   await runAt(url(), ['edit', queue.name, 'w', '--data', '-'], {
     confirm: async () => order.push('asked') > 0,
@@ -125,7 +123,7 @@ it('`edit --data -` asks before it reads the terminal to its end', async (t) => 
 })
 
 it('`cancel` does not delete a job that has failed while the question was open', async (t) => {
-  const queue = await queueWith(t, 'delayed', inBackoff, 1)
+  const queue = await queueWith(t, 'delayed', inBackoff)
   const { stderr } = await runAt(url(), ['cancel', queue.name, 'w'], {
     async confirm() {
       await queue.update('w', { delay: 0 })
@@ -140,7 +138,7 @@ it('a change that loses no work neither asks nor warns', async (t) => {
   const plain = () => queueWith(t, 'failed', failForGood)
   const pausing = () => queueWith(t, 'delayed', () => Promise.reject(new JobError('later', { retryIn: '1h' })))
   const done = () => queueWith(t, 'done', (_, { step }) => step('charge', () => {}))
-  const owing = () => queueWith(t, 'failed', owingRefund, 1)
+  const owing = () => queueWith(t, 'failed', owingRefund)
   for (const [create, line] of [
     [plain, 'cancel QUEUE w'],
     [plain, 'cancel QUEUE --state failed'],

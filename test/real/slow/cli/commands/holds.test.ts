@@ -64,7 +64,7 @@ it('`run-now` does not time out the wait of a held job, and `retry` says when it
       runs++
       await Promise.all([sleep('nap', isFaulty ? ('soon' as never) : '1h'), waitFor('paid', { timeout: '1d' })])
     },
-    { version: 1, stopOnSignals: false, onError: () => {} },
+    { stopOnSignals: false, onError: () => {} },
   )
   const hasRun = (count: number) => until(async () => runs >= count && (await queue.get('w'))?.state === 'delayed')
   await queue.add(1, { id: 'w' })

@@ -125,7 +125,7 @@ for (const [what, end] of Object.entries(ends)) {
     parts.work(() => {})
     queue.work(
       async (_, context) => {
-        if (++runs > 1) return 'second'
+        if (++runs > 1) return context.saved('end') ? await end(context, parts.name).then(() => 'second') : 'second'
         const error = await end(context, parts.name).catch((error) => error)
         context.onFinish({ set: queue.name, value: 1 })
         await context.progress('late')
@@ -202,7 +202,8 @@ test('a step of a cancelled job changes nothing', async (t) => {
 })
 
 const large = 'x'.repeat(900_000)
-const mistakes: readonly [RegExp, (context: JobContext) => Promise<unknown>][] = [
+type Mistake = readonly [RegExp, (context: JobContext) => Promise<unknown>]
+const wrongCalls: readonly Mistake[] = [
   [/sleep with the name 'a' twice/, ({ step, sleep }) => step('a', () => 1).then(() => sleep('a', 1))],
   [/step with the name '': give a string/, ({ step }) => step('', () => assert.fail())],
   [/within the step "a"/, ({ step, sleep }) => step('a', () => step('b', () => 1).then(() => sleep('c', 1)))],
@@ -210,11 +211,8 @@ const mistakes: readonly [RegExp, (context: JobContext) => Promise<unknown>][] =
   [/sleep without a name and a time/, ({ sleep }) => sleep('1d', undefined as never)],
   [/Cannot wait for Infinity: give milli/, ({ waitFor }) => waitFor('a', { timeout: Number.POSITIVE_INFINITY })],
   [/Cannot snooze for NaN/, ({ snooze }) => snooze(Number.NaN)],
-  [/refused the sleep "a".*`for`/, ({ sleep }) => sleep('a', '9999999d')],
-  [/refused the sleep "b".*`for`/, ({ sleep }) => sleep('b', 1e20)],
   [/without a timeout/, ({ waitFor }) => waitFor('a', '3d' as never)],
   [/waitFor with the option `time`/, ({ waitFor }) => waitFor('a', { time: 1 } as never)],
-  [/refused the wait for the message "a".*`for`/, ({ waitFor }) => waitFor('a', { timeout: '9999999d' })],
   [/`attempts: 0`/, ({ step }) => step('a', () => assert.fail(), { attempts: 0 })],
   [/`attempts: undefined`/, ({ step }) => step('a', () => assert.fail(), { minBackoff: 1 })],
   [/step with the option `retries`/, ({ step }) => step('a', () => assert.fail(), { retries: 3 } as never)],
@@ -223,6 +221,23 @@ const mistakes: readonly [RegExp, (context: JobContext) => Promise<unknown>][] =
   [/they are 100001/, ({ children }) => children('a', Array(100_001).fill({ queue: 'q' }))],
   [/children with the option `id`/, ({ children }) => children('a', [{ queue: 'q', id: 'x' } as never])],
   [/position 0 has no `queue`/, ({ children }) => children('a', [1 as never])],
+]
+for (const [message, handler] of wrongCalls) {
+  test(`a wrong call holds the job with ${message}`, async (t) => {
+    const { queue, add, reaches } = start(t)
+    queue.work((_, context) => handler(context))
+    const id = await add()
+    await reaches(id, 'delayed')
+    const { held, attempts } = (await queue.get(id)) ?? assert.fail()
+    assert.match(held?.reason ?? '', message)
+    assert.equal(attempts, 0)
+  })
+}
+
+const refusals: readonly Mistake[] = [
+  [/refused the sleep "a".*`for`/, ({ sleep }) => sleep('a', '9999999d')],
+  [/refused the sleep "b".*`for`/, ({ sleep }) => sleep('b', 1e20)],
+  [/refused the wait for the message "a".*`for`/, ({ waitFor }) => waitFor('a', { timeout: '9999999d' })],
   [/the children "a" \(positions 0 to 0\)/, ({ children }) => children('a', [{ queue: 'no name' }])],
   [/the step "a": its result or a change .* not JSON/, ({ step }) => step('a', () => () => {})],
   [/the step "a".*key to extend/, ({ step }) => step('a', ({ onFinish }) => onFinish({ extend: 'x', ttl: 1 }))],
@@ -233,8 +248,8 @@ const mistakes: readonly [RegExp, (context: JobContext) => Promise<unknown>][] =
     },
   ],
 ]
-for (const [message, handler] of mistakes) {
-  test(`a mistake fails the job at once with ${message}`, async (t) => {
+for (const [message, handler] of refusals) {
+  test(`what cannot be saved fails the job at once with ${message}`, async (t) => {
     const { queue } = start(t)
     queue.work((_, context) => handler(context))
     const { id } = await queue.add(null, { attempts: 2, minBackoff: 0 })
@@ -339,13 +354,14 @@ test('a handler that has dealt with failed children keeps its attempts for other
   assert.equal(await queue.result(await add()), 2)
 })
 
-test('a list of children that has become shorter is an error', async (t) => {
+test('a list of children that has become shorter holds the job', async (t) => {
   const { queue, parts, childrenOf } = start(t)
   let length = 2
   parts.work(() => {})
   queue.work((_, { children }) => children('parts', childrenOf(length--)))
   const { id } = await queue.add(null, { attempts: 1 })
-  assert.match((await failure(queue.result(id))).message, /an earlier attempt has added 2, and this one has 1/)
+  const { reason } = await until('the hold', async () => (await queue.get(id))?.held)
+  assert.match(reason, /an earlier attempt has added 2, and this one has 1/)
 })
 
 test('progress is visible while the job runs, takes few writes, and ends with its last value', async (t) => {

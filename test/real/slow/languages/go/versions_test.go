@@ -150,6 +150,10 @@ func TestVersions(t *testing.T) {
 			meta: map[string]any{"step:b": map[string]any{"n": 1, "sure": true}},
 			runs: []flow{group(1, retried, b), group(1, a, b)},
 		},
+		"a worker without a version has saved the step of a branch that needs the lock": {
+			meta: map[string]any{"path!": map[string]any{"version": 1}, "step:b": map[string]any{"n": 1, "sure": true, "joins": true}},
+			runs: []flow{locked([]int{0, 1}, a, b)},
+		},
 
 		"a step is added":             {heldAt: "added", runs: []flow{inOrder(ship, nap), orElse(inOrder(added, ship), refund)}},
 		"a step is removed":           {heldAt: "ship", runs: []flow{inOrder(ship, nap), nap}},
@@ -175,7 +179,7 @@ func TestVersions(t *testing.T) {
 			defer all.Done()
 			t.Run(title, func(t *testing.T) {
 				var runs, holds atomic.Int64
-				options := rs.WorkOptions{Version: 1, OnError: func(err error, _ *rs.RawJob) {
+				options := rs.WorkOptions{OnError: func(err error, _ *rs.RawJob) {
 					if errors.Is(err, rs.ErrJobHeld) {
 						holds.Add(1)
 						if text := err.Error(); strings.Contains(text, "without calling") && !strings.Contains(text, "`Saved`") {

@@ -30,14 +30,23 @@ func TestWorkflows(t *testing.T) {
 				worker := queue.Start(ctx, options, func(ctx context.Context, _ *job) (int, error) { return 0, handle(ctx) })
 				defer worker.Stop(ctx)
 				id := must(queue.Add(ctx, 0, rs.JobOptions{Attempts: 2})).ID
-				is(t, sidecar.TryDrain(ctx, name), nil)
-				return must(queue.Get(ctx, id))
+				err := sidecar.TryDrain(ctx, name)
+				job := must(queue.Get(ctx, id))
+				if job.Held == nil {
+					is(t, err, nil)
+				} else {
+					must(queue.Remove(ctx, id))
+				}
+				return job
 			})
 		})
 	}
 	step := func(ctx context.Context, name string, attempts int, work workflow) error {
 		options := rs.StepOptions{Attempts: attempts}
 		return errorOf(rs.StepWith(ctx, name, options, func(ctx context.Context) (int, error) { return 0, work(ctx) }))
+	}
+	isHeldFor := func(job rs.JobInfo[int, int], reason string) bool {
+		return job.Held != nil && strings.Contains(job.Held.Reason, reason)
 	}
 	failing := func(err error) workflow { return func(context.Context) error { return err } }
 
@@ -218,7 +227,7 @@ func TestWorkflows(t *testing.T) {
 		equal(t, job.State, rs.Done)
 	})
 
-	run("a run marks only the steps that unchanged code would have called", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+	run("a job is held only for the steps that unchanged code would have called", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
 		named := func(name string) workflow {
 			return func(ctx context.Context) error { return step(ctx, name, 0, failing(nil)) }
 		}
@@ -232,7 +241,8 @@ func TestWorkflows(t *testing.T) {
 			},
 		} {
 			var runs atomic.Int64
-			job := ended(func(outer context.Context) error {
+			var removes atomic.Bool
+			handle := func(outer context.Context) error {
 				begin(outer)
 				step(outer, "outer", 0, func(ctx context.Context) error {
 					named("inner")(ctx)
@@ -242,24 +252,23 @@ func TestWorkflows(t *testing.T) {
 				var flaw error
 				if runs.Add(1) == 1 {
 					flaw = io.EOF
-					named("removed")(outer)
+				}
+				if flaw != nil || !removes.Load() {
+					named("audit")(outer)
 				}
 				if step(outer, "flaky", 0, failing(flaw)) != nil {
 					named("fallback")(outer)
 				}
 				return rs.Sleep(outer, "nap", 0)
-			})
-			passed := ""
-			for _, entry := range job.Timeline {
-				if entry.PassedBy {
-					passed += entry.Name
-				}
 			}
-			equal(t, manner+passed, manner+"removed")
+			equal(t, []any{manner, ended(handle).State}, []any{manner, rs.Done})
+			runs.Store(0)
+			removes.Store(true)
+			equal(t, []any{manner, isHeldFor(ended(handle), `without calling "audit"`)}, []any{manner, true})
 		}
 	})
 
-	run("a mistake fails the job at once", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+	run("a wrong call holds the job", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
 		for text, mistake := range map[string]workflow{
 			"at most 100000": func(ctx context.Context) error {
 				return errorOf(rs.Children[int](ctx, "a", make([]rs.AddJob, 100_001)))
@@ -278,7 +287,7 @@ func TestWorkflows(t *testing.T) {
 			},
 		} {
 			job := ended(mistake)
-			equal(t, []any{text, job.State, job.Attempts, strings.Contains(job.Error, text)}, []any{text, rs.Failed, 1, true})
+			equal(t, []any{text, job.Attempts, isHeldFor(job, text)}, []any{text, 0, true})
 		}
 	})
 }

@@ -226,7 +226,7 @@ time.clock_gettime = lambda clock: time.monotonic() + (slept if clock == time.CL
         added = self.queue.add(attempts=1)
         self.assert_ends_quietly(child)
         job = self.queue.get(added.id)
-        self.assertEqual((job.state, job.attempts, job.meta or {}), ("waiting", 0, {}))
+        self.assertEqual((job.state, job.attempts, job.meta or {}), ("waiting", 0, {"path!": {"version": 1}}))
 
     def test_sigterm_ends_a_process_with_a_worker_in_the_background_after_its_job(self):
         handler = """

@@ -14,7 +14,7 @@ from enum import Enum
 from typing import Annotated, Any
 from uuid import UUID
 
-from support import Case, node
+from support import Case, node, until
 
 from raft_sidecar import AsyncSidecar, Sidecar, Step, WrongTypeError
 
@@ -101,12 +101,17 @@ class RoundTrips(Case):
             lambda job: Price(1),
             lambda job: job.step(Step("a", attempts=2), Price, 1).cents,
             lambda job: job.on_finish({"add_job": other.name, "data": Price(1)}),
-            lambda job: job.children("a", [{"queue": other.name, "data": Price(1)}]),
         ]:
             with typed.start(handle):
                 id = typed.add(attempts=2, min_backoff="1ms").id
                 self.assertRaisesRegex(Exception, "cents would arrive", typed.result, id, timeout=120)
             self.assertEqual(typed.get(id).attempts, 1)
+
+    def test_the_data_of_a_child_that_would_change_holds_its_parent(self):
+        other = self.raft.queue(f"{self.name}-2", data=Price)
+        with self.queue.start(lambda job: job.children("a", [{"queue": other.name, "data": Price(1)}])):
+            self.queue.add(id="a")
+            self.assertIn("cents would arrive", until(lambda: self.queue.get("a").held).reason)
 
     def test_a_step_may_return_a_subclass_and_objects_in_a_field_without_a_type(self):
         note = SignedNote({1: Size.SMALL, "b": Note()})

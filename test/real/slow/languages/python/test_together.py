@@ -47,7 +47,7 @@ class TogetherInThreads(Runs, Case):
 
         effects = []
         self.queue.add()
-        with self.queue.start(handle, version=1):
+        with self.queue.start(handle):
             node().drain(queues=[self.name], timeout=120)
         self.assertEqual((effects, self.reports), (["pack", "refund"], []))
 

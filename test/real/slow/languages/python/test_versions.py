@@ -13,7 +13,7 @@ from raft_sidecar import AsyncSidecar, JobError, JobSuspended, Step
 
 
 class Runs:
-    """Runs one job with version 1 until it has ended or is held. A handler tells its runs apart with `saved`."""
+    """Runs one job until it has ended or is held. A handler tells its runs apart with `saved`."""
 
     def stopped(self):
         job = self.queue.get(self.job_id)
@@ -23,14 +23,14 @@ class Runs:
         async def main():
             async with (
                 AsyncSidecar(node().url, on_error=lambda *_: None) as raft,
-                raft.queue(self.name).start(handle, version=1),
+                raft.queue(self.name).start(handle),
             ):
                 return await asyncio.to_thread(until, self.stopped)
 
         self.job_id = self.queue.add(attempts=1, **options).id
         if inspect.iscoroutinefunction(handle):
             return asyncio.run(main())
-        with self.queue.start(handle, version=1):
+        with self.queue.start(handle):
             return until(self.stopped)
 
     def assert_done(self, handle, **options):
@@ -150,11 +150,11 @@ class VersionedThreads(Runs, Case):
 
     def test_a_drain_names_a_held_job_and_finishes_it_with_a_corrected_worker(self):
         self.queue.add(id="a")
-        with self.queue.start(lambda job: job.sleep("nap", "soon"), version=1):
+        with self.queue.start(lambda job: job.sleep("nap", "soon")):
             for options in ({}, {"until": "idle"}):
                 with self.raises_code("held"):
                     node().drain(queues=[self.name], timeout=120, **options)
-        with self.queue.start(lambda job: job.sleep("nap", "1d"), version=1):
+        with self.queue.start(lambda job: job.sleep("nap", "1d")):
             node().drain(queues=[self.name], timeout=120)
         self.assertEqual(self.queue.get("a").state, "done")
 

@@ -33,23 +33,17 @@ class Replays(Case):
         if getattr(error, "code", None) != "calls-overlap":
             self.reports.append(error)
 
-    def run_jobs(self, handle, items, **options):
+    def run_jobs(self, handle, items):
         async def main():
             self.prepare(asyncio.get_running_loop())
             async with AsyncSidecar(node().url, on_error=lambda error, _: self.note(error)) as raft:
                 queue = raft.queue(self.name)
-                async with queue.start(handle, slots=25, **options):
+                async with queue.start(handle, slots=25):
                     return [await queue.result(job.id) for job in await queue.add_many(items, attempts=1)]
 
         return asyncio.run(main())
 
     def test_every_run_of_a_random_handler_sees_the_same_past(self):
-        self.run_random_handlers()
-
-    def test_no_random_handler_with_a_version_is_held(self):
-        self.run_random_handlers(version=1)
-
-    def run_random_handlers(self, **options):
         seeds = range(int(os.environ.get("SEEDS", 25)))
         runs, lucks = {seed: [] for seed in seeds}, {seed: random.Random(seed) for seed in seeds}
 
@@ -97,7 +91,7 @@ class Replays(Case):
             await run(*tree_of(random.Random(job.data)))
             await job.sleep("replay", 0)
 
-        self.run_jobs(handle, list(seeds), **options)
+        self.run_jobs(handle, list(seeds))
         for seed, (*earlier, last) in runs.items():
             for seen in earlier:
                 self.assertEqual(seen, last[: len(seen)], f"seed {seed}")
@@ -117,24 +111,7 @@ class Replays(Case):
             await job.sleep("replay", 0)
             return sorted(job.meta)
 
-        self.assertEqual((self.run_jobs(handle, [None]), begun), ([["step:replay", "step:wallet"]], ["card"]))
-
-    def test_a_deployment_that_changes_the_winner_of_a_race_warns_once(self):
-        async def handle(job):
-            async def pay():
-                if "step:ship" in job.meta:
-                    await job.step("added", int)
-                await job.step("pay", int)
-
-            paid, expired = asyncio.create_task(pay()), asyncio.create_task(job.sleep("expiry", 0))
-            await asyncio.wait([paid, expired], return_when=asyncio.FIRST_COMPLETED)
-            await job.step("ship" if paid.done() else "refund", int)
-            await job.sleep("first", 0)
-            await job.sleep("second", 0)
-            return [entry for entry in job.meta if entry.startswith("pass!")]
-
-        self.assertEqual(self.run_jobs(handle, [None]), [["pass!ship"]])
-        self.assertEqual([error.code for error in self.reports], ["step-passed-by"])
+        self.assertEqual((self.run_jobs(handle, [None]), begun), ([["path!", "step:replay", "step:wallet"]], ["card"]))
 
     def test_progress_beside_an_open_wait_does_not_wait_for_its_write(self):
         async def handle(job):
@@ -291,21 +268,26 @@ class Pools(Case):
         self.replay(act)
         self.assertEqual(self.follow_ups(), ["branch"])
 
-    def test_a_handler_with_a_pool_warns_only_of_the_steps_that_unchanged_code_would_have_called(self):
-        def act(job):
+    def test_a_handler_with_a_pool_is_held_only_for_the_steps_that_unchanged_code_would_have_called(self):
+        def outer(job):
+            with ThreadPoolExecutor(1) as pool:
+                return job.step("inner", int) + pool.submit(job.step, "pooled", int).result()
+
+        def act(job, removes=False):
             with ThreadPoolExecutor(1) as pool:
                 pool.submit(job.step, "branch", int).result()
-                job.step("outer", lambda: job.step("inner", int) + pool.submit(job.step, "pooled", int).result())
-            if not job.meta:
-                job.step("removed", int)
+            job.step("outer", outer, job)
+            if not (removes and job.saved("audit")):
+                job.step("audit", int)
             try:
-                job.step("flaky", lambda: 1 / len(job.meta))
+                job.step("flaky", lambda: 1 / job.saved("audit"))
             except ZeroDivisionError:
                 job.step("fallback", int)
 
         self.replay(act)
-        [warning] = until(lambda: [error for error in self.reports if error.code == "step-passed-by"])
-        self.assertIn('the saved step "removed".', str(warning))
+        with self.queue.start(lambda job: act(job, removes=True) or job.sleep("replay", 0)):
+            self.queue.add(id="a")
+            self.assertIn('without calling "audit"', until(lambda: self.queue.get("a").held).reason)
 
     def test_a_change_that_nothing_would_save_is_refused(self):
         def handle(job):
@@ -385,22 +367,25 @@ class Errors(Case):
         with self.queue.start(handle):
             self.assertEqual(self.queue.result(job.id), "shipped")
 
-    def test_a_mistake_keeps_its_class_and_fails_the_job_at_once(self):
+    def test_a_wrong_call_holds_the_job(self):
         for mistake, error in [
-            (lambda job: job.sleep("a", "soon"), "ValueError: Cannot use 'soon'"),
-            (lambda job: job.wait_for("a", timeout=None), "ValueError: Cannot use None"),
-            (lambda job: job.wait_for_any("a", ["b"], timeout=None), "ValueError: Cannot use None"),
-            (lambda job: job.wait_for_any("a", "paid", timeout=1), "ValueError: .* a list of 1 to 100 names"),
-            (lambda job: job.wait_for_any("a", [7], timeout=1), "ValueError: .* the message 7"),
-            (lambda job: job.step(Step("a", attempts=0), int), "ValueError: .* 0 attempts"),
-            (lambda job: job.step(Step("a", min_backoff=5), int), "ValueError: .* give it attempts"),
-            (lambda job: job.step(Step("a", attempts=2), job.sleep, "b", 1), "RuntimeError: .* within the step"),
-            (lambda job: job.step("a", job.step, Step("b", attempts=2), int), "RuntimeError: .* the outer step"),
-            (lambda job: job.children("a", [{"queue": "q", "data": {1}}]), "TypeError: .* not JSON"),
-            (lambda job: job.children("a", [{"queue": "q"}] * 100_001), "ValueError: .* at most 100000"),
+            (lambda job: job.sleep("a", "soon"), "Cannot use 'soon'"),
+            (lambda job: job.wait_for("a", timeout=None), "Cannot use None"),
+            (lambda job: job.wait_for_any("a", ["b"], timeout=None), "Cannot use None"),
+            (lambda job: job.wait_for_any("a", "paid", timeout=1), "a list of 1 to 100 names"),
+            (lambda job: job.wait_for_any("a", [7], timeout=1), "the message 7"),
+            (lambda job: job.step(Step("a", attempts=0), int), "0 attempts"),
+            (lambda job: job.step(Step("a", min_backoff=5), int), "give it attempts"),
+            (lambda job: job.step(Step("a", attempts=2), job.sleep, "b", 1), "within the step"),
+            (lambda job: job.step("a", job.step, Step("b", attempts=2), int), "the outer step"),
+            (lambda job: job.children("a", [{"queue": "q", "data": {1}}]), "not JSON"),
+            (lambda job: job.children("a", [{"queue": "q"}] * 100_001), "at most 100000"),
         ]:
-            job = self.ended(mistake)
-            self.assertRegex(f"{job.state} {job.attempts} {job.error}", f"^failed 1 {error}")
+            with self.queue.start(mistake):
+                id = self.queue.add().id
+                job = until(lambda id=id: (job := self.queue.get(id)).state in ("delayed", "failed") and job)
+            self.assertRegex(f"{job.attempts} {job.held and job.held.reason}", f"^0 .* a wrong call.*{error}")
+            self.queue.remove(id)
 
     def test_a_drain_times_out_each_wait_for_any_and_closes_no_message(self):
         def handle(job):

@@ -1,4 +1,4 @@
-// Random handlers meet a deployment, a rollback, mixed workers and crashes. With a version, each job has the effects of
+// Random handlers meet a deployment, a rollback, mixed workers and crashes. Each job has the effects of
 // one path. `SEED=7 RUNS=20 SCENARIO=random npm test -- slow/languages/go.test` runs 20 seeds. A seed does not fix the
 // timing.
 
@@ -20,7 +20,7 @@ const rounds: readonly Round[] = [
 const maxLastRounds = 30
 
 export const deployments: Scenarios = {
-  async 'random handlers with a version keep to one path through deployments and crashes'(s) {
+  async 'random handlers keep to one path through deployments and crashes'(s) {
     const first = Number(process.env.SEED ?? testSeed)
     for (let seed = first; seed < first + Number(process.env.RUNS ?? 1); seed++) {
       s.t.diagnostic(`SEED=${seed}`)
@@ -47,17 +47,15 @@ function check(team: Team, all: readonly Trial[]): object {
     crashedInStep: count(({ effects }) => effects.some(({ isInDoubt }) => isInDoubt)),
     givenBack: count(({ wasGivenBack }) => wasGivenBack),
     held: count(({ holds }) => holds.length > 0),
-    wrong: count((trial) => !hasOnePath(trial)),
   }
   for (const trial of trials) {
     const shown = JSON.stringify(trial)
     assert.ok(trial.isDone, `A job has not finished: ${shown}`)
-    assert.ok(team === 'versionless' || hasOnePath(trial), `A job has left its path: ${shown}`)
+    assert.ok(hasOnePath(trial), `A job has left its path: ${shown}`)
     for (const { isRepaired, mayBeLate } of trial.holds)
       assert.ok((team === 'forgetful' && !isRepaired) || mayBeLate, `A job was held needlessly: ${shown}`)
   }
-  // The fixed order of the first round ensures these.
-  if (team === 'versionless') assert.ok(counts.wrong > 0 && counts.held === 0, JSON.stringify(counts))
+  // The fixed order of the first round ensures this.
   if (team === 'forgetful') assert.ok(counts.held > 0, 'No job was held')
   return counts
 }

@@ -32,7 +32,7 @@ const shipping: Part[] = [
   { kind: 'sleep', name: 'delivery' },
 ]
 
-/** Without a version, the edit refunds an order that has shipped. */
+/** Without a hold, the edit would refund an order that has shipped. */
 export const order: Program = {
   before: { kind: 'try', parts: shipping, undo: 'refund' },
   after: { kind: 'try', parts: [{ kind: 'step', name: 'check-stock', fails: true }, ...shipping], undo: 'refund' },

@@ -15,10 +15,9 @@ type Release = 1 | 2 | 3
 
 /** The version that each team declares in each release. */
 const versions = {
-  unchanged: { 1: 1, 2: 1, 3: 1 },
+  unchanged: { 1: undefined, 2: undefined, 3: undefined },
   careful: { 1: 1, 2: 2, 3: 3 },
-  forgetful: { 1: 1, 2: 1, 3: 2 },
-  versionless: { 1: undefined, 2: undefined, 3: undefined },
+  forgetful: { 1: undefined, 2: undefined, 3: 2 },
 }
 export type Team = keyof typeof versions
 export const teams = Object.keys(versions) as Team[]
@@ -202,7 +201,7 @@ async function codeOf({ team, program }: Trial, release: Release, scope: Scope):
   if (release === 1 || team === 'unchanged') return program.before
   if (Number(scope.given.version) >= 2) return program.after
   if (team === 'careful') return program.before
-  if (team === 'versionless' || release === 2) return program.after
+  if (release === 2) return program.after
   return await repaired(program, (name) => scope.call('saved', { name }))
 }
 

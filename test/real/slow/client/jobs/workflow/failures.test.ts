@@ -164,17 +164,6 @@ test('a result that JSON empties is saved, and a worker warns of it once', async
   assert.match(reported('step-result-emptied').join('\n'), /^The step "page 1" .* Set in `result.users\[0\].roles`.*$/)
 })
 
-test('a mistake is a TypeError, and a handler that catches it keeps its attempts', async (t) => {
-  const { queue, add, reaches } = start(t)
-  queue.work(async ({ attempt }, { sleep }) => {
-    const error = await sleep('a', 'soon').catch((error) => error)
-    assert(attempt > 1)
-    return error.constructor.name
-  })
-  await add()
-  assert.equal((await reaches('done')).result, 'TypeError')
-})
-
 test('no step runs after one whose work has happened and cannot be saved', async (t) => {
   const { queue, add, reaches } = start(t)
   let refunds = 0

@@ -14,7 +14,7 @@ type Scene = ReturnType<typeof sceneOf>
 
 /** Runs the job `a` until it waits. Then it ends that wait, and leaves the job without a worker. */
 async function runOnce({ queue, reaches, wake }: Scene, handler: JobHandler, options?: WorkOptions): Promise<void> {
-  const worker = queue.work(handler, { version: 1, ...options })
+  const worker = queue.work(handler, options)
   await reaches('delayed')
   await worker.stop()
   await wake()
@@ -37,7 +37,7 @@ test('a handler that throws before its saved steps spends attempts, but is held 
   assert.deepEqual(attempts, [1, 2])
   assert.match(scene.reported('job-held').join(), /has failed without calling "ship".*a typo/)
   assert.match(scene.reported('job-held').join(), /raise the worker.s `version`.*`saved`/)
-  scene.queue.work(shipAndSleep, { version: 1 })
+  scene.queue.work(shipAndSleep)
   await scene.reaches('done')
 })
 
@@ -104,7 +104,6 @@ for (const around of [undefined, (_: unknown, run: () => Promise<unknown>) => ru
     await scene.add()
     await runOnce(scene, branch)
     scene.queue.work((job, context) => Promise.race([branch(job, context), 1]), {
-      version: 1,
       ...(around && { around }),
     })
     await scene.reaches('done')
@@ -125,13 +124,13 @@ test('of two workers in one process, the newer one gets a job of its version', a
 test('only the first of many jobs that stop at one place keeps its slot for a second', async (t) => {
   const { queue, reported } = sceneOf(t)
   const ids = ['order-1', 'order-2', 'order-3']
-  const first = queue.work((job, { sleep }) => sleep(`pause-${job.id}`, '1h'), { version: 1 })
+  const first = queue.work((job, { sleep }) => sleep(`pause-${job.id}`, '1h'))
   for (const id of ids) await queue.add(null, { id })
   await until('all jobs to sleep', async () => (await queue.count({ state: 'delayed' })) === ids.length)
   await first.stop()
   for (const id of ids) await queue.update(id, { delay: 0 })
   const waited = t.mock.method(Patience.prototype, 'waitedInVain')
-  queue.work((job, { step }) => step(`new-${job.id}`, () => {}), { version: 1, slots: 1 })
+  queue.work((job, { step }) => step(`new-${job.id}`, () => {}), { slots: 1 })
   await until('all jobs to be held', () => reported('job-held').length === ids.length)
   assert.deepEqual(
     waited.mock.calls.map((call) => call.arguments[1]),

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../../../../../../scripts/harness/until.ts'
-import { type JobContext, JobError } from '../../../../../../src/js/client/client.ts'
+import type { JobContext } from '../../../../../../src/js/client/client.ts'
 import { ignoreRejections } from '../../../../../../src/js/client/jobs/workflow/stray-rejections.ts'
 import { shareNode } from '../../../../../tools/client/jobs/workflow-kit.ts'
 
@@ -53,31 +53,23 @@ for (const when of ['before', 'after']) {
   })
 }
 
-for (const end of ['done', 'failed'] as const) {
-  test(`a deployment that changes the winner of a race is reported for a job that is then ${end}`, async (t) => {
-    const { queue, add, wake, reaches, reported } = start(t)
-    let isDeployed = false
-    queue.work(async (_, { step, sleep, waitFor }) => {
-      const answers = [waitFor('cancel', day), waitFor('paid', day)]
-      if (isDeployed) await step('audit', () => {})
-      if ((await Promise.race(answers)) === 'paid') return await step('ship', () => {}).then(() => sleep('close', '1h'))
-      if (end === 'failed') throw new JobError('cancelled', { retryIn: 'never' })
-    })
-    await add()
-    for (const name of ['paid', 'cancel']) await queue.send('a', name, name)
-    await reaches('delayed')
-    isDeployed = true
-    await wake()
-    const { timeline } = await reaches(end)
-    assert.match(reported('step-passed-by').join('\n'), /^The handler has passed by the saved step "ship"\..*$/)
-    assert.deepEqual(
-      timeline?.filter(({ passedBy }) => passedBy).map(({ name }) => name),
-      ['ship'],
-    )
+test('a deployment that would change the winner of a race holds the job', async (t) => {
+  const { queue, add, wake, reaches, held } = start(t)
+  let isDeployed = false
+  queue.work(async (_, { step, sleep, waitFor }) => {
+    const answers = [waitFor('cancel', day), waitFor('paid', day)]
+    if (isDeployed) await step('audit', () => {})
+    if ((await Promise.race(answers)) === 'paid') await step('ship', () => {}).then(() => sleep('close', '1h'))
   })
-}
+  await add()
+  for (const name of ['paid', 'cancel']) await queue.send('a', name, name)
+  await reaches('delayed')
+  isDeployed = true
+  await wake()
+  assert.match((await held()).reason, /reached "audit" without calling "ship"/)
+})
 
-test('a run that snoozes or throws before it reaches a saved step has not passed it by', async (t) => {
+test('a run that snoozes or throws before it reaches a saved step is not held', async (t) => {
   const { queue, add, wake, reaches, reported } = start(t)
   let runs = 0
   queue.work(async (_, { step, sleep, snooze }) => {
@@ -90,7 +82,7 @@ test('a run that snoozes or throws before it reaches a saved step has not passed
   await add()
   await wake()
   await reaches('done')
-  assert.deepEqual([runs, reported('step-passed-by')], [4, []])
+  assert.deepEqual([runs, reported('job-held')], [4, []])
 })
 
 test('the name of the message that waitForAny returns decides the type of its value', async (t) => {
@@ -112,12 +104,10 @@ const mistakes: readonly (readonly [string, ...unknown[]])[] = [
   ['without a timeout', ['paid']],
 ]
 for (const [reason, ...args] of mistakes) {
-  test(`waitForAny ${reason} fails the job at once`, async (t) => {
-    const { queue, add, reaches } = start(t)
+  test(`waitForAny ${reason} holds the job`, async (t) => {
+    const { queue, add, held } = start(t)
     queue.work((_, { waitForAny }: JobContext) => Reflect.apply(waitForAny, null, ['answer', ...args]))
     await add()
-    const { error, attempts } = await reaches('failed')
-    assert.match(String(error), new RegExp(`"answer" ${reason}`))
-    assert.equal(attempts, 1)
+    assert.match((await held()).reason, new RegExp(`"answer" ${reason}`))
   })
 }

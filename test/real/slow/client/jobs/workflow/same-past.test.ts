@@ -1,5 +1,5 @@
 // Random handlers with a crash around every save: each run sees a beginning of what the last run sees.
-// Further jobs meet errors that are not saved, or a deployment before each run. An unhandled rejection fails the test.
+// Further jobs meet errors that are not saved. No job is ever held. An unhandled rejection fails the test.
 //
 // A seed determines a handler. The first job of a seed has no crash, and counts the saves. Then one job crashes before
 // each save arrives, and one before its answer does. The seed does not determine the timing of the connection, so a
@@ -25,8 +25,8 @@ type Part = { readonly name: string; readonly hops: number } & (
 /** One job. */
 interface Trial {
   readonly root: Part
-  /** `flaky`: steps throw errors that are not saved. `deployed`: each run has other extra steps, and nothing races. */
-  readonly code: 'steady' | 'flaky' | 'deployed'
+  /** `flaky`: steps throw errors that are not saved. */
+  readonly code: 'steady' | 'flaky'
   readonly random: Random
   readonly crash: { readonly atSave: number; readonly arrives: boolean } | null
   /** What each run has seen. */
@@ -48,19 +48,14 @@ interface Run {
 const seedRange = process.env.REPLAY_SEEDS ?? `${testSeed}-${testSeed + 7}`
 const [firstSeed = testSeed, lastSeed = firstSeed] = seedRange.split('-').map(Number)
 
-test('every run of a random handler sees the same past, through crashes and deployments', (t) => runSeeds(t, {}))
-
-test('a random handler with a version is never held while its code is unchanged', (t) => runSeeds(t, { version: 2 }))
-
-async function runSeeds(t: TestContext, declared: { readonly version?: number }): Promise<void> {
-  const { raft, queue, pass, errors, reported } = await startOwnNode(t)
+test('every run of a random handler sees the same past through crashes, and is never held', async (t) => {
+  const { raft, queue, pass, reported } = await startOwnNode(t)
   const trials = new Map<string, Trial>()
   const childRandom = new Random(firstSeed)
   interceptSaves(t, trials)
   raft.queue('parts').work(() => outcomeOf(childRandom), { slots: 50 })
   queue.work((job, context) => handle(raft, trials.get(job.id) ?? assert.fail(), job, context), {
     slots: 50,
-    ...declared,
   })
 
   async function run(seed: number, code: Trial['code'], crashes: readonly Trial['crash'][]): Promise<Trial[]> {
@@ -72,11 +67,8 @@ async function runSeeds(t: TestContext, declared: { readonly version?: number })
       await queue.add(null, { id, attempts: 1 })
       await queue.result(id)
       const last = trial.runs.at(-1) ?? []
-      for (const seen of trial.runs) {
-        if (code === 'steady') assert.deepEqual(seen, last.slice(0, seen.length), `Another past with ${id}`)
-        if (code === 'deployed')
-          for (const event of seen) assert(last.includes(event), `Another path with ${id}: ${event}`)
-      }
+      if (code === 'steady')
+        for (const seen of trial.runs) assert.deepEqual(seen, last.slice(0, seen.length), `Another past with ${id}`)
       return trial
     })
     return await whileTimePasses(Promise.all(ends))
@@ -97,23 +89,16 @@ async function runSeeds(t: TestContext, declared: { readonly version?: number })
   }
 
   let crashed = 0
-  let warnings = 0
   for (let seed = firstSeed; seed <= lastSeed; seed++) {
     const [whole] = await run(seed, 'steady', [null])
     const saves = Array.from({ length: whole?.saves ?? 0 }, (_, atSave) => atSave)
     const crashes = saves.flatMap((atSave) => [false, true].map((arrives) => ({ atSave, arrives })))
     crashed += (await run(seed, 'steady', crashes)).filter((trial) => trial.crashed !== undefined).length
     await run(seed, 'flaky', [null, ...crashes.slice(-2)])
-    assert.deepEqual(reported('step-passed-by'), [], `Unchanged code has warned with seed ${seed}`)
-    if (declared.version !== undefined) continue
-    await run(seed, 'deployed', [null, ...crashes.slice(-2)])
-    assert.doesNotMatch(reported('step-passed-by').join(), /"n\d/, `A step that stayed was named with seed ${seed}`)
-    warnings += reported('step-passed-by').length
-    errors.length = 0
   }
-  t.diagnostic(`${trials.size} jobs, ${crashed} crashes, ${warnings} warnings of removed steps`)
+  t.diagnostic(`${trials.size} jobs, ${crashed} crashes`)
   assert(crashed > 0)
-}
+})
 
 function partOf(random: Random, depth: number, name: string): Part {
   const hops = random.integer(6)
@@ -139,7 +124,6 @@ async function handle(raft: Client, trial: Trial, job: Job, context: JobContext)
 async function runPart(part: Part, run: Run): Promise<unknown> {
   // Helper functions of different depths lie between a handler and its calls.
   for (let hop = 0; hop < part.hops; hop++) await undefined
-  if (run.code === 'deployed' && run.random.integer(2) === 0) await run.context.step(`extra-${part.name}`, () => {})
   try {
     const value = await begin(part, run)
     for (let hop = 0; hop < part.hops; hop++) await undefined
@@ -208,8 +192,6 @@ async function begin(part: Part, run: Run): Promise<unknown> {
       return values
     }
     default: {
-      // The first of two failures would win a race, too.
-      if (code === 'deployed') return await Promise.all(part.parts.map((one) => runPart(one, run).catch(catchFailure)))
       const combine: (all: Promise<unknown>[]) => Promise<unknown> = Promise[part.kind].bind(Promise)
       return await combine(part.parts.map((one) => runPart(one, run)))
     }

@@ -13,74 +13,66 @@ const once = { attempts: 1 } as const
 const day = { timeout: '1d' } as const
 const nothing = () => {}
 
-for (const version of [undefined, 1]) {
-  const options = version === undefined ? {} : { version }
-  const worker = version === undefined ? 'without a version' : 'with a version'
-
-  test(`the catch runs after a backoff, a message and a child of other branches, ${worker}`, async (t) => {
-    const { raft, queue, add, wake, reaches, errors, overlaps } = start(t)
-    const effects: string[] = []
-    const parts = raft.queue(`${queue.name}-parts`)
-    let tries = 0
-    const ship = () => (tries++ === 0 ? failing('busy')() : effects.push('ship'))
-    queue.work(async (_, { together, step, waitFor, children }) => {
-      try {
-        return await together(
-          () => step('ship', ship, { attempts: 2, minBackoff: '1h' }),
-          () => waitFor('paid', day).then(() => step('book', () => effects.push('book'))),
-          () => children('pack', [{ queue: parts.name }]),
-          () => step('invoice', failing('no tax number'), once),
-        )
-      } catch (error) {
-        return await step('refund', () => [...effects, (error as Error).message])
-      }
-    }, options)
-    await add()
-    await wake()
-    await until('the shipping', () => effects.length === 1)
-    await queue.send('a', 'paid')
-    await reaches('blocked')
-    parts.work(() => effects.push('pack'))
-    assert.deepEqual((await reaches('done')).result, ['ship', 'book', 'pack', 'no tax number'])
-    assert.deepEqual([errors, overlaps], [[], []])
-  })
-
-  test(`one retry runs all failed steps again, also nested ones, after later steps of a sibling, ${worker}`, async (t) => {
-    const { queue, add, wake, reaches, reported } = start(t)
-    const later = t.mock.fn(() => 'later')
-    let isFixed = false
-    queue.work((_, { together, step, sleep }) => {
-      const flawed = (name: string) => () => step(name, () => (isFixed ? name : failing(name)()), once)
-      return together(
-        () => sleep('pause', '1h').then(() => step('later', later)),
-        () => together(flawed('a'), flawed('b')),
-        () => flawed('c')().catch((cause) => Promise.reject(new Error('wrapped', { cause }))),
+test('the catch runs after a backoff, a message and a child of other branches', async (t) => {
+  const { raft, queue, add, wake, reaches, errors, overlaps } = start(t)
+  const effects: string[] = []
+  const parts = raft.queue(`${queue.name}-parts`)
+  let tries = 0
+  const ship = () => (tries++ === 0 ? failing('busy')() : effects.push('ship'))
+  queue.work(async (_, { together, step, waitFor, children }) => {
+    try {
+      return await together(
+        () => step('ship', ship, { attempts: 2, minBackoff: '1h' }),
+        () => waitFor('paid', day).then(() => step('book', () => effects.push('book'))),
+        () => children('pack', [{ queue: parts.name }]),
+        () => step('invoice', failing('no tax number'), once),
       )
-    }, options)
-    await add()
-    await wake()
-    assert.equal((await reaches('failed')).failedStep, 'a')
-    isFixed = true
-    await queue.retry('a')
-    assert.deepEqual((await reaches('done')).result, ['later', ['a', 'b'], 'c'])
-    assert.deepEqual([later.mock.callCount(), reported('job-held'), reported('step-passed-by')], [1, [], []])
+    } catch (error) {
+      return await step('refund', () => [...effects, (error as Error).message])
+    }
   })
-}
+  await add()
+  await wake()
+  await until('the shipping', () => effects.length === 1)
+  await queue.send('a', 'paid')
+  await reaches('blocked')
+  parts.work(() => effects.push('pack'))
+  assert.deepEqual((await reaches('done')).result, ['ship', 'book', 'pack', 'no tax number'])
+  assert.deepEqual([errors, overlaps], [[], []])
+})
+
+test('one retry runs all failed steps again, also nested ones, after later steps of a sibling', async (t) => {
+  const { queue, add, wake, reaches, reported } = start(t)
+  const later = t.mock.fn(() => 'later')
+  let isFixed = false
+  queue.work((_, { together, step, sleep }) => {
+    const flawed = (name: string) => () => step(name, () => (isFixed ? name : failing(name)()), once)
+    return together(
+      () => sleep('pause', '1h').then(() => step('later', later)),
+      () => together(flawed('a'), flawed('b')),
+      () => flawed('c')().catch((cause) => Promise.reject(new Error('wrapped', { cause }))),
+    )
+  })
+  await add()
+  await wake()
+  assert.equal((await reaches('failed')).failedStep, 'a')
+  isFixed = true
+  await queue.retry('a')
+  assert.deepEqual((await reaches('done')).result, ['later', ['a', 'b'], 'c'])
+  assert.deepEqual([later.mock.callCount(), reported('job-held')], [1, []])
+})
 
 for (const place of ['in its branch', 'around together']) {
   test(`a retry does not run a failed step again after a refund ${place}`, async (t) => {
     const { queue, add, reaches } = start(t)
     const ship = t.mock.fn(failing('closed'))
-    queue.work(
-      (_, { together, step }) => {
-        const refund = (error: unknown) => step('refund', nothing).then(() => Promise.reject(error))
-        const other = () => step('other', nothing)
-        return place === 'in its branch'
-          ? together(() => step('ship', ship, once).catch(refund), other)
-          : together(() => step('ship', ship, once), other).catch(refund)
-      },
-      { version: 1 },
-    )
+    queue.work((_, { together, step }) => {
+      const refund = (error: unknown) => step('refund', nothing).then(() => Promise.reject(error))
+      const other = () => step('other', nothing)
+      return place === 'in its branch'
+        ? together(() => step('ship', ship, once).catch(refund), other)
+        : together(() => step('ship', ship, once), other).catch(refund)
+    })
     await add()
     await reaches('failed')
     await queue.retry('a')
@@ -126,22 +118,19 @@ for (const [what, branch] of Object.entries(unsavedEnds)) {
   test(`a branch that ends with ${what} fails the attempt at once, whatever the catch does`, async (t) => {
     const { queue, add, reaches, reported } = start(t)
     const refund = t.mock.fn()
-    queue.work(
-      async (_, context) => {
-        const { together, step, waitFor, snooze } = context
-        try {
-          await together(
-            () => waitFor('paid', day),
-            () => branch(context),
-          )
-        } catch {
-          await nextTurn()
-          await step('refund', refund).catch(nothing)
-          await snooze('1h').catch(nothing)
-        }
-      },
-      { version: 1 },
-    )
+    queue.work(async (_, context) => {
+      const { together, step, waitFor, snooze } = context
+      try {
+        await together(
+          () => waitFor('paid', day),
+          () => branch(context),
+        )
+      } catch {
+        await nextTurn()
+        await step('refund', refund).catch(nothing)
+        await snooze('1h').catch(nothing)
+      }
+    })
     await add({ attempts: 1 })
     assert.match(String((await reaches('failed')).error), /busy/)
     assert.deepEqual([refund.mock.callCount(), reported('step-error-unsaved')], [0, []])
@@ -225,17 +214,15 @@ test('a new step in one branch holds the job, and the hold names it instead of a
   const { queue, add, wake, reaches } = start(t)
   const work = t.mock.fn()
   let isFaulty = false
-  queue.work(
-    (_, { together, step, sleep, waitFor }) =>
-      together(
-        () => waitFor('paid', day),
-        async () => {
-          if (isFaulty) await sleep('new', 0)
-          await step('ship', nothing)
-          await sleep('pause', '1h')
-        },
-      ).catch(() => step('refund', work)),
-    { version: 1 },
+  queue.work((_, { together, step, sleep, waitFor }) =>
+    together(
+      () => waitFor('paid', day),
+      async () => {
+        if (isFaulty) await sleep('new', 0)
+        await step('ship', nothing)
+        await sleep('pause', '1h')
+      },
+    ).catch(() => step('refund', work)),
   )
   await add()
   await reaches('delayed')
@@ -249,13 +236,12 @@ test('a new step in one branch holds the job, and the hold names it instead of a
 const wrongArguments = { 'a promise': Promise.resolve(), 'an array': [nothing], 'not a function': undefined }
 for (const [what, wrong] of Object.entries(wrongArguments)) {
   test(`together begins no branch if an argument is ${what}`, async (t) => {
-    const { queue, add, reaches } = start(t)
+    const { queue, add, held } = start(t)
     const branch = t.mock.fn()
     queue.work((_, { together }) => together(branch, wrong as never))
     await add()
-    const { error, attempts } = await reaches('failed')
-    assert.match(String(error), new RegExp(`^Cannot call together, because its argument 2 is ${what}: `))
-    assert.deepEqual([attempts, branch.mock.callCount()], [1, 0])
+    assert.match((await held()).reason, new RegExp(`Cannot call together, because its argument 2 is ${what}: `))
+    assert.equal(branch.mock.callCount(), 0)
   })
 }
 
@@ -292,7 +278,7 @@ test('together needs no more log entries than Promise.all', async (t) => {
     const branches = [() => step('a', nothing).then(() => step('b', nothing)), () => sleep('pause', 0)]
     await (id === 'together' ? together(...branches) : Promise.all(branches.map((branch) => branch())))
   }
-  await queue.work(handler, { version: 1 }).ready
+  await queue.work(handler).ready
   const entries: number[] = []
   for (const id of ['all', 'together']) {
     const before = kit.node.appliedIndex('store')
