@@ -57,7 +57,7 @@ groups:
       # The problems that this rule leaves out have their own rules below. `member-lost` has none. Nor has
       # `application-upgrade-pending`, because an instance may stay at the old release to keep the way back open.
       - alert: RaftSidecarProblem
-        expr: raft_sidecar_problem{severity="warning",member="",name!~"calls-failing|store-full|key-window-short|limit-near|queue-.*|group-blocked|jobs-failed|backup-.*|outbox-stuck|machine-timer-failed|command-not-atomic|member-lost|application-upgrade-pending"} == 1
+        expr: raft_sidecar_problem{severity="warning",member="",name!~"calls-failing|store-full|key-window-short|limit-near|queue-.*|group-blocked|jobs-failed|backup-.*|outbox-stuck|machine-timer-failed|member-lost|application-upgrade-pending"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -175,7 +175,7 @@ groups:
           summary: 'At most a tenth of the limit on {{ $labels.limit }} is left. Run `raft-sidecar why`{{ with $labels.instance }} on {{ . }}{{ end }}.'
           runbook: 'docs/reference/problems.md#limit-near'
       - alert: RaftSidecarMachineProblem
-        expr: max by (job, cluster, name) (raft_sidecar_problem{name=~"outbox-stuck|machine-timer-failed|command-not-atomic"}) == 1
+        expr: max by (job, cluster, name) (raft_sidecar_problem{name=~"outbox-stuck|machine-timer-failed"}) == 1
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -3,7 +3,6 @@
 import { defineMachine } from 'raft-sidecar/machine'
 
 const seats = defineMachine({
-  atomic: true,
   state: () => ({ seats: new Map() }),
   commands: {
     hold(state, { seat, user }, { setTimer }) {

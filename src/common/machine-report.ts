@@ -29,8 +29,6 @@ export interface MachineReport {
   readonly failedCommands?: readonly FailedCommand[]
   /** Timers that have thrown. */
   readonly failedTimers?: Failures
-  /** Commands and timers that have thrown without `atomic`, and may have left changes. */
-  readonly unsafeThrows?: Failures
   readonly stuckOutboxes?: readonly StuckOutbox[]
   /** It also shows that the library can free outboxes. */
   readonly usage?: MachineUsage

@@ -426,8 +426,9 @@ export const problemNames = [
    */
   'machine-invalid',
   /**
-   * A new release of your application cannot take over the state. Its upgrade has failed on a copy of the state, or it
-   * lacks the command of a pending timer. The real state is unchanged, and the node is not ready.
+   * A new release of your application cannot take over the state. Its upgrade has failed on a copy of the state, it
+   * lacks the command of a pending timer, or it needs a new `version` for atomic commands. The real state is unchanged,
+   * and the node is not ready.
    *
    * Halt the deployment, and deploy the old release or a corrected one. If a command corrects the data instead, the
    * instance tries again automatically.
@@ -803,14 +804,6 @@ export const problemNames = [
    * last error, or when all instances have restarted from later snapshots.
    */
   'machine-timer-failed',
-  /**
-   * A command of your state machine has thrown an error without `atomic: true`. It may have left some of its changes in
-   * the state.
-   *
-   * Check the state. To undo such changes in future, set `atomic: true` and raise `version`. The warning ends a day
-   * after the last error, or when all instances have restarted from later snapshots.
-   */
-  'command-not-atomic',
   /**
    * A queue has deleted its oldest failed jobs, because it had more than `maxFailed`.
    *

@@ -41,6 +41,8 @@ async function startHooks({ hooksPort }: Setup): Promise<typeof call> {
 
 async function startMachine({ kind, hooksPort, entries }: Setup): Promise<typeof call> {
   const machine = requireFrom<{ defineMachine: typeof defineMachine }>(checkout, 'raft-sidecar/machine').defineMachine({
+    // The checkout of --against may have another default.
+    atomic: true,
     state: () => ({
       counts: new Map<string, number>(),
       seats: new Map<string, { user: string; since: number; isPaid: boolean }>(),

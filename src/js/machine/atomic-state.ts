@@ -1,4 +1,4 @@
-// The state of a machine with `atomic: true`. A command changes it as a whole, or not at all.
+// The state of an atomic machine. A command changes it as a whole, or not at all.
 
 import { withoutDrafts } from './drafts/copy.ts'
 import { Drafts } from './drafts/drafts.ts'

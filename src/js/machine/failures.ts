@@ -18,7 +18,6 @@ export interface Throw {
   readonly command: string
   readonly timer: string | null
   readonly error: unknown
-  readonly isAtomic: boolean
 }
 
 /** A value with the time of the command that has caused it, so that a replay does not report old failures as new. */
@@ -35,17 +34,15 @@ export class FailureLog {
   readonly #oldest = this.#byIndex.keys()
   #calls: readonly Dated<FailedCommand>[] = []
   #timers: Dated<Failures> | null = null
-  #unsafe: Dated<Failures> | null = null
 
   constructor(report: (error: unknown) => void) {
     this.#report = report
   }
 
   /** Records an error that a command or a timer has thrown, and reports it if no caller will get its message. */
-  note({ command, timer, error, isAtomic }: Throw, { index, timestampMs: atMs, key }: CommandMeta): void {
+  note({ command, timer, error }: Throw, { index, timestampMs: atMs, key }: CommandMeta): void {
     const message = thrownText(error).slice(0, reportLimits.messageLength)
     const failed = { value: { index, command: command.slice(0, reportLimits.nameLength), message }, atMs }
-    if (!isAtomic) this.#unsafe = addFailure(this.#unsafe, failed)
     if (timer !== null) {
       this.#timers = addFailure(this.#timers, failed)
       this.#report(timerError(command, timer, error))
@@ -95,7 +92,6 @@ export class FailureLog {
     return {
       ...(failedCommands.length > 0 && { failedCommands }),
       ...(this.#timers !== null && isRecent(this.#timers) && { failedTimers: this.#timers.value }),
-      ...(this.#unsafe !== null && isRecent(this.#unsafe) && { unsafeThrows: this.#unsafe.value }),
     }
   }
 }

@@ -39,7 +39,7 @@ export function rulesOf(definition: Definition<unknown, unknown>): Rules {
     upgrades: true,
     atomic: true,
   })
-  const { version = 1, atomic = false, state, commands, upgrades = {} } = definition
+  const { version = 1, atomic = true, state, commands, upgrades = {} } = definition
   if (!isVersion(version)) throw wrong(`\`version\` is ${inspect(version)}`, `Give ${versionRange}, or leave it out`)
   if (typeof atomic !== 'boolean') throw wrong(`\`atomic\` is ${inspect(atomic)}`, 'Give true or false')
   return {

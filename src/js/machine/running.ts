@@ -76,9 +76,7 @@ export class Running {
     this.#failures = new FailureLog(report)
     this.#replica = new Replica(rules, {
       ran: (command, timer, thrown) => {
-        if (thrown === null) return
-        const { isAtomic } = this.#contents
-        this.#failures.note({ command, timer, error: thrown.error, isAtomic }, this.#meta as CommandMeta)
+        if (thrown !== null) this.#failures.note({ command, timer, error: thrown.error }, this.#meta as CommandMeta)
       },
       usedLate(error) {
         // Every replay would end the process again. The filter stays, because `finally` can delay the rejection.

@@ -54,8 +54,8 @@ export interface CommandContext {
    * outage it runs late, and `now` is the time at which it runs.
    *
    * If its command throws, the timer is gone, and `onError` and `raft-sidecar status` report that. Set it again from a
-   * command or an upgrade. With `atomic`, a timer that finds the outbox full waits for room, while commands and other
-   * timers overtake it. If a deadline must hold even then, store it in the state, and compare it with `now`.
+   * command or an upgrade. In an atomic machine, a timer that finds the outbox full waits for room, while commands and
+   * other timers overtake it. If a deadline must hold even then, store it in the state, and compare it with `now`.
    */
   readonly setTimer: <One extends Command<never>>(
     name: string,
@@ -82,10 +82,12 @@ export interface Definition<State, All> {
   /** Raise it whenever you add, remove or change a command. Default: 1. */
   readonly version?: number
   /**
-   * Set it in every new machine. A command that throws then changes nothing, and the instances compare their whole
-   * state after each command. To add it to an existing machine, also raise `version`. It cannot be taken back. Older
-   * commands replay as before. A command that counts a failure and then throws must return a result under the new
-   * version, or the count is dropped.
+   * A command that throws changes nothing, and the instances compare their whole state after each command. With
+   * `false`, commands are faster, but keep the changes that they made before a throw. Default: true.
+   *
+   * If the cluster's commands are not atomic yet, an instance is not ready until you raise `version`, or write `false`.
+   * Older commands replay as before. A command that counts a failure and then throws must return a result under the new
+   * version, or the count is dropped. Once a cluster's commands are atomic, `false` has no effect there.
    *
    * An atomic command sees the state through drafts, which are proxies that collect its changes:
    * - A draft stops working when its command ends.
@@ -101,8 +103,8 @@ export interface Definition<State, All> {
    * The state of a new cluster. Changing it later has no effect on an existing one. It must fit into
    * `MAX_COMMAND_BYTES`, so load more data with commands.
    *
-   * A command fails if it stores a class instance, a function, or one object in two places. Without `atomic`, the next
-   * snapshot fails instead, and the log grows until a command or an upgrade replaces the value.
+   * A command fails if it stores a class instance, a function, or one object in two places. With `atomic: false`, the
+   * next snapshot fails instead, and the log grows until a command or an upgrade replaces the value.
    *
    * Commands continue while a snapshot is written, after a short pause at its start. Keep large collections in a Map,
    * because listing the keys of a large object blocks the event loop.

@@ -47,7 +47,7 @@ export class Upgrader {
     const rehearsal = this.#rehearsal
     const error = rehearsal.state === 'failed' ? rehearsal.message.slice(0, reportLimits.messageLength) : null
     return {
-      ...(rehearsal.state !== 'passed' && needsRehearsal(rules, contents) && { rehearsal: { error } }),
+      ...(this.#isRehearsalDue(contents) && { rehearsal: { error } }),
       ...(contents.version < rules.version && { stateVersion: contents.version }),
     }
   }
@@ -56,12 +56,18 @@ export class Upgrader {
     return this.#parts.replica.contents as Contents
   }
 
+  /** A pass ends with the upgrade, because another release may have proposed that version without atomic commands. */
+  #isRehearsalDue(contents: Pick<Contents, 'version' | 'isAtomic'>): boolean {
+    const { rules } = this.#parts
+    return needsRehearsal(rules, contents) && (this.#rehearsal.state !== 'passed' || contents.version >= rules.version)
+  }
+
   /** It asks instead of waiting for a command, because an idle cluster delivers none. */
   async #step(): Promise<number> {
     const { client, rules, catchUp } = this.#parts
     await this.#beginning.wait()
     if (!(await this.#rehearseIfDue())) return retry.leastMs
-    if (this.#contents.version >= rules.version) return idle
+    if (!needsRehearsal(rules, this.#contents)) return idle
     const { machine } = await client.status()
     if ((machine?.version ?? 1) < rules.version) return askForVersionMs
     // A replay may still come to the upgrade.
@@ -74,7 +80,7 @@ export class Upgrader {
   async #rehearseIfDue(): Promise<boolean> {
     const { rules, catchUp, report } = this.#parts
     const before = this.#rehearsal
-    if (before.state === 'passed' || !needsRehearsal(rules, this.#contents)) return true
+    if (!this.#isRehearsalDue(this.#contents)) return true
     if (before.state === 'failed' && nowMs() < before.againAtMs) return false
     await catchUp()
     const startedMs = nowMs()

@@ -56,8 +56,9 @@ export function needsRehearsal(
 export function rehearse(rules: Rules, real: Readonly<Contents>, nowMs: number): void {
   if (rules.version === real.version)
     throw new Error(
-      `Commands are not atomic yet, because the cluster has begun version ${real.version} without \`atomic: true\`. ` +
-        `Set \`version: ${real.version + 1}\`, and deploy again.`,
+      `Commands are atomic by default, but version ${real.version} in this cluster keeps the changes of a command ` +
+        `that throws. Set \`version: ${real.version + 1}\` to drop such changes from now on, or \`atomic: false\` to ` +
+        'keep them. Then deploy again.',
     )
   const needsState =
     (rules.isAtomic && !real.isAtomic) || [...rules.upgrades.keys()].some((each) => each > real.version)

@@ -55,7 +55,7 @@ export type TestMachine<State, All> = Instance<State, All> & {
   /**
    * Deploys another release. It replays all commands so far, and rejects if one of them acts differently. Then it runs
    * the upgrades. Continue with the machine that it returns. It also rejects for a new field of `state()` that no
-   * upgrade adds, a deleted upgrade, and `atomic` without a new version.
+   * upgrade adds, a deleted upgrade, and a change to atomic commands without a new version.
    */
   upgradeTo<NewState, NewAll>(next: Machine<NewState, NewAll>): Promise<TestMachine<NewState, NewAll>>
 }

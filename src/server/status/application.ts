@@ -66,10 +66,6 @@ export type FindingStatus = View<typeof FindingStatus>
 
 const FailedCommand = Type.Object({ index: Type.Integer(), command: Type.String(), message: Type.String() })
 
-function failures(description: string) {
-  return Type.Optional(Type.Object({ count: Type.Integer(), last: FailedCommand }, { description }))
-}
-
 export const MachineStatus = Type.Object(
   {
     isAvailable: Type.Boolean({ description: 'False while the cluster version is too low for this node' }),
@@ -190,8 +186,9 @@ export const InstanceReport = Type.Object(
     hasWholeLog: Type.Optional(
       Type.Boolean({ description: 'A new member would get all commands from this one, instead of a snapshot' }),
     ),
-    failedTimers: failures('Timers that have thrown'),
-    unsafeThrows: failures('Commands that have thrown without `atomic`'),
+    failedTimers: Type.Optional(
+      Type.Object({ count: Type.Integer(), last: FailedCommand }, { description: 'Timers that have thrown' }),
+    ),
     usage: Type.Optional(
       Type.Object(
         {

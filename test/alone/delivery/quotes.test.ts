@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { jsonWithoutQuotes } from '../../../src/server/api/cluster/error-texts.ts'
+import { jsonWithoutQuotes, withoutErrorTexts } from '../../../src/server/api/cluster/error-texts.ts'
 import {
   judgeApplyAnswer,
   judgeListenerAnswer,
@@ -79,4 +79,10 @@ test('positionTimestamp is understood as databases print it, and is otherwise re
   for (const none of [null, undefined, '']) assert.deepEqual(judge(none), { type: 'elsewhere', position: 4 })
   for (const wrong of ['2030-01-01 08:00:00', '2030-13-01T08:00:00Z', 1893484800.12, {}])
     assert.deepEqual([judge(wrong).kind, /such as "2030/.test(judge(wrong).reason)], ['misconfigured', true])
+})
+
+test('the status without a token hides the error of a command that an older member reports', () => {
+  const unsafeThrows = { count: 1, last: { index: 7, command: 'pay', message: 'card 4242' } }
+  const status = { store: {}, members: [{ report: { instance: { unsafeThrows } } }] }
+  assert.doesNotMatch(JSON.stringify(withoutErrorTexts(status as never)), /4242/)
 })

@@ -11,7 +11,7 @@ import { Log } from './log.ts'
 
 it('the deepest state that commands can build is restored from its snapshot', () => {
   const grow = (state) => void Object.assign(state, { head: { next: state.head, cents: 1n } })
-  const machine = defineMachine({ atomic: true, state: () => ({}), commands: { grow } })
+  const machine = defineMachine({ state: () => ({}), commands: { grow } })
   const log = new Log(machine)
   for (let count = 0; count <= maxDepth; count++) log.call('grow')
   assert.equal(log.thrown.length, 1)
@@ -27,8 +27,8 @@ it('the rehearsal of the switch finds the properties at which the real switch wo
   ]
   for (const value of flawed) {
     const definition = { state: () => ({}), commands: { keep: (state) => void Object.assign(state, { value }) } }
-    const { snapshot } = new Log(defineMachine(definition))
-    const log = new Log(defineMachine({ ...definition, version: 2, atomic: true }), snapshot)
+    const { snapshot } = new Log(defineMachine({ ...definition, atomic: false }))
+    const log = new Log(defineMachine({ ...definition, version: 2 }), snapshot)
     log.call('keep')
     assert.throws(() => rehearse(log.rules, log.replica.contents, log.nowMs), /state.value has the .* property/)
     assert.throws(() => log.upgrade(), /state.value has the .* property/)

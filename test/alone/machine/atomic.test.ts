@@ -1,4 +1,4 @@
-// `atomic: true`: a command takes effect as a whole or not at all, and each result vouches for the whole state.
+// By default, a command takes effect as a whole or not at all, and each result vouches for the whole state.
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
@@ -21,7 +21,7 @@ const state = () => ({
 })
 
 function logWith(run, other = () => {}): Log {
-  return new Log(defineMachine({ atomic: true, state, commands: { run, other } }))
+  return new Log(defineMachine({ state, commands: { run, other } }))
 }
 
 describe('a command that fails changes nothing, and says why', () => {

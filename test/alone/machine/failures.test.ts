@@ -7,7 +7,7 @@ import { FailureLog } from '../../../src/js/machine/failures.ts'
 function logOf(errors: readonly unknown[], timestampMs = Date.now()): FailureLog {
   const log = new FailureLog(assert.fail)
   for (const [index, error] of errors.entries())
-    log.note({ command: 'pay', timer: null, error, isAtomic: true }, { index, timestampMs, key: 'a' })
+    log.note({ command: 'pay', timer: null, error }, { index, timestampMs, key: 'a' })
   return log
 }
 

@@ -9,7 +9,7 @@ import { Log } from './log.ts'
 
 const state = () => ({ rows: [3, 1, 2], byId: new Map([[1, [{ tags: ['b', 'a'] }]]]), bytes: Buffer.from('cab') })
 const renew = (own) => void Object.assign(own, state()).rows.push(0)
-const release = (more = {}) => defineMachine({ atomic: true, state, commands: { renew }, ...more })
+const release = (more = {}) => defineMachine({ state, commands: { renew }, ...more })
 const read = (log: Log, look) => lookAt(log.replica.contents, look)
 
 function upgraded(from: object, upgrades: object): Log {

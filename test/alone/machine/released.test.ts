@@ -17,8 +17,8 @@ function entriesOf(name: string) {
 
 const entries = entriesOf('log.jsonl')
 const programs = {
-  'the same program': second,
-  'a later, atomic version': { ...second, version: 3, atomic: true, state: () => ({}) },
+  'the same program with `atomic: false`': { ...second, atomic: false },
+  'a later, atomic version': { ...second, version: 3, state: () => ({}) },
 }
 
 for (const [name, definition] of Object.entries(programs))
@@ -38,7 +38,7 @@ for (const [name, definition] of Object.entries(programs))
   })
 
 it('a plain machine begins with the same command as in release 0.6', () => {
-  assert.deepEqual(beginOf(rulesOf(first)), entries[1].command)
+  assert.deepEqual(beginOf(rulesOf({ ...first, atomic: false })), entries[1].command)
 })
 
 it('an atomic machine replays random commands of release 0.7 with the same results, hashes, snapshots and digests', () => {

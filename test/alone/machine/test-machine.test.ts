@@ -11,7 +11,8 @@ import { testMachine } from '../../../src/js/testing/test-machine.ts'
 
 const machineOf = (commands: object, more: object = {}) =>
   defineMachine({ state: () => ({ seats: new Map(), count: 0 }), commands, ...more })
-const tested = (commands: object) => testMachine(machineOf(commands))
+const tested = (commands: object, more: object = {}) => testMachine(machineOf(commands, more))
+const plain = { atomic: false }
 
 const correct = {
   hold(state, seat, { now, random, setTimer }) {
@@ -120,6 +121,7 @@ describe('testMachine finds', () => {
     'an object from outside the state': [
       (state) => void state.seats.set('A1', defaults),
       /^The command run has put an object from outside the state into state\.seats\.get\('A1'\)/,
+      plain,
     ],
     'a throw after a change': [
       (state) => {
@@ -127,10 +129,12 @@ describe('testMachine finds', () => {
         throw new Error('sold out')
       },
       /^The command run has changed state\.count, and then failed with "sold out"/,
+      plain,
     ],
     'a class instance': [
       (state) => void state.seats.set('A1', new Seat()),
       /after the command run: state\.seats\.get\('A1'\) is an instance of Seat/,
+      plain,
     ],
     'an object in two places': [
       (state) => {
@@ -138,11 +142,12 @@ describe('testMachine finds', () => {
         state.seats.set('A1', state.last)
       },
       /after the command run: state\.seats\.get\('A1'\) and state\.last are the same object/,
+      plain,
     ],
   }
-  for (const [name, [run, message]] of Object.entries(mistakes)) {
+  for (const [name, [run, message, more]] of Object.entries(mistakes)) {
     it(name, async () => {
-      const machine = tested({ run })
+      const machine = tested({ run }, more)
       await assert.rejects(machine.run(), { message })
       // A test that catches the rejection must still fail.
       await assert.rejects(
@@ -250,10 +255,8 @@ describe('upgradeTo', () => {
 })
 
 describe('testMachine with atomic commands', () => {
-  const atomic = (commands: object) => testMachine(machineOf(commands, { atomic: true }))
-
   it('accepts timers, copies and a throw after a change', async () => {
-    const booking = atomic({
+    const booking = tested({
       ...correct,
       clone: (state) => void state.seats.set('B1', copy(state.seats.get('A1'))),
       fail(state) {
@@ -270,16 +273,16 @@ describe('testMachine with atomic commands', () => {
 
   it('finds code that drafts mislead', async () => {
     for (const run of [(state) => structuredClone(state).count, (state) => types.isMap(state.seats)])
-      await assert.rejects(atomic({ run }).run(), /Drafts have misled the command run: .*copy\(\)/s)
+      await assert.rejects(tested({ run }).run(), /Drafts have misled the command run: .*copy\(\)/s)
   })
 
   it('recommends a Map for the key __proto__', async () => {
-    const booking = atomic({ put: (state, key) => Reflect.set(state, key, 1) })
+    const booking = tested({ put: (state, key) => Reflect.set(state, key, 1) })
     await assert.rejects(booking.put('__proto__'), /"__proto__", keep it in a Map/)
   })
 
   it('yields changes to a watch until it is closed', async () => {
-    const booking = atomic(correct)
+    const booking = tested(correct)
     const sizes = booking.watch((state) => state.seats.size)
     assert.equal((await sizes.next()).value, 0)
     const [changed] = await Promise.all([sizes.next(), booking.hold('A1')])
@@ -289,9 +292,9 @@ describe('testMachine with atomic commands', () => {
   })
 
   it('reports a forgotten version and a missing upgrade', async () => {
-    await assert.rejects(tested(correct).upgradeTo(machineOf(correct, { atomic: true })), /Set `version: 2`/)
-    const second = { atomic: true, version: 2 }
-    const upgraded = await tested(correct).upgradeTo(machineOf(correct, { ...second, upgrades: { 2() {} } }))
+    await assert.rejects(tested(correct, plain).upgradeTo(machineOf(correct)), /Set `version: 2`/)
+    const second = { version: 2 }
+    const upgraded = await tested(correct, plain).upgradeTo(machineOf(correct, { ...second, upgrades: { 2() {} } }))
     await assert.rejects(upgraded.upgradeTo(machineOf(correct, second)), /lacks upgrade 2/)
   })
 })
@@ -310,12 +313,19 @@ describe('testMachine with a saved state', () => {
       ]
       writeFileSync(from, rows.map((row) => `${JSON.stringify(row)}\n`).join(''))
       const upgrades = { 2: (state) => (state.count *= 10) }
-      const machine = machineOf({ add: (state) => ++state.count }, { atomic: true, version: 2, upgrades })
+      const machine = machineOf({ add: (state) => ++state.count }, { version: 2, upgrades })
       const counter = testMachine(machine, { from })
       assert.equal(await counter.add(), 71)
       await counter.skipTime(1)
       assert.equal(await (await counter.upgradeTo(machine)).add(), 73)
     })
+
+  it('refuses a state that is not atomic, until the machine has a new version or `atomic: false`', async () => {
+    writeFileSync(from, '{"machine":1,"version":1,"names":["add"],"draws":0}\n["state",{"count":7}]\n')
+    const start = (more: object) => testMachine(machineOf({ add: (state) => ++state.count }, more), { from })
+    assert.throws(() => start({}), /Set `version: 2`.* or `atomic: false`/)
+    assert.deepEqual([await start({ version: 2 }).add(), await start(plain).add()], [8, 8])
+  })
 
   it('says what is wrong with another file', () => {
     const causes = { RAFTSNAP: /whole backup/, '{}': /not hold a state/, '{"machine":1}\n': /first started/ }

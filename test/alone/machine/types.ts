@@ -92,7 +92,7 @@ export async function calls(): Promise<void> {
 // Commands may be defined apart from their machine, as in another file.
 const counting = { add: (state, amount: number) => (state.count += amount) } satisfies Commands<{ count: number }>
 const asking = { isZero: (state) => state.count === 0 } satisfies Commands<{ count: number }>
-const counter = defineMachine({ atomic: true, state: () => ({ count: 0 }), commands: { ...counting, ...asking } })
+const counter = defineMachine({ atomic: false, state: () => ({ count: 0 }), commands: { ...counting, ...asking } })
 
 export async function connectsAndWatches(): Promise<void> {
   const connection = counter.connect()

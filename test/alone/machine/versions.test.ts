@@ -28,6 +28,7 @@ const upgrades = {
 }
 const release = (version: number, commands: object = { old }, more: object = {}) =>
   defineMachine({
+    atomic: false,
     version,
     state: () => ({ steps: [`state ${version}`] }),
     commands: { ...common, ...commands },
@@ -165,7 +166,7 @@ it('a release stops at an upgrade of the log that it lacks', () => {
 
 describe('the switch to atomic commands', () => {
   const half = { old: (state) => state.steps.push('half') && state.missing.field }
-  const atomic = (version: number, more = {}) => release(version, half, { atomic: true, ...more })
+  const atomic = (version: number, more = {}) => release(version, half, { atomic: undefined, ...more })
 
   it('comes with the upgrade, and no later release or restore takes it back', () => {
     const log = deployed(atomic(2))
@@ -192,7 +193,7 @@ describe('the switch to atomic commands', () => {
   it('is rehearsed on a copy, which finds a forgotten version, a bad upgrade and a second reference', () => {
     const { replica, state } = new Log(first)
     const tryOut = (machine: object) => () => rehearse(new Log(machine).rules, replica.contents, 0)
-    assert.throws(tryOut(atomic(1)), /Set `version: 2`/)
+    assert.throws(tryOut(atomic(1)), /Set `version: 2`.* or `atomic: false`/)
     assert.throws(
       tryOut(atomic(2, { upgrades: { 2: half.old } })),
       /version 2 has failed: Cannot read.*nothing has changed/,

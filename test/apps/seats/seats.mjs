@@ -3,7 +3,6 @@
 import { defineMachine } from 'raft-sidecar/machine'
 
 export const seats = defineMachine({
-  atomic: true,
   // Only the seats that are held or paid, by name.
   state: () => ({ seats: new Map() }),
   commands: {

@@ -6,7 +6,6 @@ import { defineMachine } from '../../../src/js/machine/machine.ts'
 type File = { readonly digest: string; readonly path: string }
 
 export const catalog1 = defineMachine({
-  atomic: true,
   state: () => ({ originals: new Map<string, string>() }),
   commands: {
     record({ originals }, { digest, path }: File) {
@@ -18,7 +17,6 @@ export const catalog1 = defineMachine({
 
 /** Version 2 also keeps all paths with that digest, and answers with their number. */
 export const catalog2 = defineMachine({
-  atomic: true,
   version: 2,
   state: () => ({ originals: new Map<string, string>(), paths: new Map<string, Set<string>>() }),
   commands: {

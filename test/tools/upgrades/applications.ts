@@ -52,10 +52,11 @@ const hooks = createHooks({
 ${start}`)
 }
 
-export const machine = javascript(`
+export const machine = (options: string) =>
+  javascript(`
 import { defineMachine } from 'raft-sidecar/machine'
 const commands = { order: (state, name) => void state.orders.push(name) }
-const shop = await defineMachine({ atomic: true, state: () => ({ orders: [] }), commands }).start({ port: Number(PORT) })
+const shop = await defineMachine({ state: () => ({ orders: [] }), commands, ${options} }).start({ port: Number(PORT) })
 for await (const orders of shop.watch((state) => [...state.orders])) save({ orders })`)
 
 export const hooksInPython = ({

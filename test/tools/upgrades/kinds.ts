@@ -54,6 +54,19 @@ const withoutSecret = (source: Source): Kind => ({
   loud: { through: 'the exit of the application', says: /APP_SECRET/ },
 })
 
+const machineCalls: Pick<Kind, 'commandOf' | 'begin'> = {
+  commandOf: (name) => JSON.stringify({ call: 'order', args: name }),
+  // A call from before the machine's first start would be refused.
+  begin: (site) => until('the machine to start', () => existsSync(site.machines[0].ordersFile)),
+}
+
+const notAtomic = (step: string): Kind => ({
+  ...machineCalls,
+  when: 'with the library',
+  deployment: ({ hasStep }) => ({ source: machine(hasStep ? step : ''), settings: asHooks }),
+  loud: { through: 'the status', says: /`version: 2`.*`atomic: false`/ },
+})
+
 /** Each process of the application gives other results, so a replay differs. */
 const withOwnResults = (hooks: typeof hooksInGo, result: string, optOut: string): Kind => ({
   when: 'with the library',
@@ -82,12 +95,9 @@ export const kinds: Readonly<Record<string, Kind>> = {
   'hooks in JavaScript without a secret': withoutSecret(hooksInJavaScript()),
   'hooks in Python without a secret': { ...withoutSecret(hooksInPython()), whyNot: whyNoPython },
   'hooks in Go without a secret': { ...withoutSecret(hooksInGo()), whyNot: whyNoGo },
-  'a machine without a secret': {
-    ...withoutSecret(machine),
-    commandOf: (name) => JSON.stringify({ call: 'order', args: name }),
-    // A call from before the machine's first start would be refused.
-    begin: (site) => until('the machine to start', () => existsSync(site.machines[0].ordersFile)),
-  },
+  'a machine without a secret': { ...withoutSecret(machine('atomic: true')), ...machineCalls },
+  'a machine that becomes atomic': notAtomic('version: 2'),
+  'a machine that stays not atomic': notAtomic('atomic: false'),
 
   'a listener that answers with a web page': {
     when: 'before the nodes',

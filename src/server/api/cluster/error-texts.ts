@@ -46,13 +46,14 @@ function withoutJobIds(store: StoreStatus): StoreStatus {
 function memberWithoutTexts(member: MemberStatus): MemberStatus {
   const { report } = member
   if (report?.instance === undefined) return member
-  const { rehearsal, failedTimers, unsafeThrows, stuckOutboxes } = report.instance
+  const { rehearsal, failedTimers, stuckOutboxes } = report.instance
   const hide = ({ count, last }: Failures) => ({ count, last: { ...last, message } })
   const instance = {
     ...report.instance,
     ...(rehearsal?.error && { rehearsal: { error: message } }),
     ...(failedTimers && { failedTimers: hide(failedTimers) }),
-    ...(unsafeThrows && { unsafeThrows: hide(unsafeThrows) }),
+    // During an upgrade, a member may still send this field, which quotes an error.
+    unsafeThrows: undefined,
     ...(stuckOutboxes && { stuckOutboxes: stuckOutboxes.map((outbox) => ({ ...outbox, message })) }),
   }
   return { ...member, report: { ...report, instance } }

@@ -63,7 +63,6 @@ function object<Value>(fields: { readonly [Name in keyof Required<Value>]: Read<
 const name = text(reportLimits.nameLength)
 const message = text(reportLimits.messageLength)
 const failedCommand = object<FailedCommand>({ index: whole, command: name, message })
-const failures = optional(object<Failures>({ count: whole, last: failedCommand }))
 const stuckOutbox = object<StuckOutbox>({ queue: name, jobs: whole, message: text(reportLimits.adviceLength) })
 const rehearsal = object<{ error: string | null }>({ error: (value, path) => optional(message)(value, path) ?? null })
 
@@ -73,8 +72,7 @@ export const readReport = object<MachineReport>({
   stateVersion: optional(whole),
   upgradedAt: optional(whole),
   failedCommands: optional(lastOf(reportLimits.failedCommands, failedCommand)),
-  failedTimers: failures,
-  unsafeThrows: failures,
+  failedTimers: optional(object<Failures>({ count: whole, last: failedCommand })),
   stuckOutboxes: optional(lastOf(reportLimits.stuckOutboxes, stuckOutbox)),
   usage: optional(
     object<MachineUsage>({ queues: whole, outboxJobs: whole, outboxBytes: whole, stateBytes: whole, entries: whole }),

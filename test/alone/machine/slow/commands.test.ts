@@ -1,4 +1,5 @@
 // The rules for commands, timers and the outbox, on a replica without a node.
+// atomic.test.ts covers what differs for atomic commands.
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
@@ -9,6 +10,7 @@ import { fc } from '../../../tools/fast-check.ts'
 import { Log } from '../log.ts'
 
 const machine = defineMachine({
+  atomic: false,
   state: () => ({ notes: [] }),
   commands: {
     note(state, text, { now }) {
@@ -42,7 +44,7 @@ const machine = defineMachine({
 
 /** A machine with one command. */
 function logOf(run: (state: object, args: unknown, context: never) => unknown): Log {
-  return new Log(defineMachine({ state: () => ({}), commands: { run } }))
+  return new Log(defineMachine({ atomic: false, state: () => ({}), commands: { run } }))
 }
 
 describe('a command', () => {

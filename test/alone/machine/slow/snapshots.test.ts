@@ -118,6 +118,7 @@ it('a large state with many timers is written in small portions, wherever its si
 // Stored snapshots must open in later releases, and instances with different releases compare results and digests.
 it('the form of results and snapshots is fixed', () => {
   const machine = defineMachine({
+    atomic: false,
     version: 2,
     state: () => ({ seats: new Map() }),
     commands: {

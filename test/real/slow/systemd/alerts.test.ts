@@ -42,7 +42,6 @@ describe('Prometheus', { skip }, () => {
       'backup-failed',
       'outbox-stuck',
       'machine-timer-failed',
-      'command-not-atomic',
       'member-lost',
       'application-upgrade-pending',
     ]

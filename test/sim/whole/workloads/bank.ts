@@ -36,7 +36,6 @@ export function bankOf(release: number, isFaulty: boolean) {
   }
   const versions = Array.from({ length: release - 1 }, (_, at) => at + 2)
   return defineMachine({
-    atomic: true,
     version: release,
     state: emptyBank,
     commands: {

@@ -7,13 +7,7 @@ import { type FoundProblem, plural, sentence, some, warning } from '../../shared
 const ends = 'This warning ends a day after the last error.'
 
 export function machineProblems({ members }: NodeStatus): readonly FoundProblem[] {
-  return [
-    ...ownRehearsal(members),
-    ...otherRehearsals(members),
-    ...stuckOutboxes(members),
-    ...failedTimers(members),
-    ...unsafeThrows(members),
-  ]
+  return [...ownRehearsal(members), ...otherRehearsals(members), ...stuckOutboxes(members), ...failedTimers(members)]
 }
 
 function ownRehearsal(members: readonly MemberStatus[]): readonly FoundProblem[] {
@@ -51,23 +45,15 @@ function stuckOutboxes(members: readonly MemberStatus[]): readonly FoundProblem[
 }
 
 function failedTimers(members: readonly MemberStatus[]): readonly FoundProblem[] {
-  const failures = newest(members, 'failedTimers')
+  const failures = newest(members)
   if (failures === undefined) return []
   const what = `${plural(failures.count, 'timer has', 'timers have')} thrown, and will not run again. ${lastOf(failures)}`
   return [warning('machine-timer-failed', what, `Fix the command, and call it for the work that is missing. ${ends}`)]
 }
 
-function unsafeThrows(members: readonly MemberStatus[]): readonly FoundProblem[] {
-  const failures = newest(members, 'unsafeThrows')
-  if (failures === undefined) return []
-  const what = `${plural(failures.count, 'command has', 'commands have')} thrown, and may have left changes in the state. ${lastOf(failures)}`
-  const next = `Check the state. To undo such changes in future, set \`atomic: true\` and raise \`version\`. ${ends}`
-  return [warning('command-not-atomic', what, next)]
-}
-
 /** All instances run the same commands. But one that has restarted knows only the failures after its snapshot. */
-function newest(members: readonly MemberStatus[], kind: 'failedTimers' | 'unsafeThrows'): Failures | undefined {
-  const all = members.flatMap(({ report }) => report?.instance?.[kind] ?? [])
+function newest(members: readonly MemberStatus[]): Failures | undefined {
+  const all = members.flatMap(({ report }) => report?.instance?.failedTimers ?? [])
   return all.sort((a, b) => b.last.index - a.last.index || b.count - a.count)[0]
 }
 

@@ -42,7 +42,6 @@ function raiseFee(state: State): void {
 
 export const bank = defineMachine({
   version: setup.version,
-  atomic: true,
   state: opening,
   commands: {
     transfer(state, transfer: Transfer & { readonly id: string }, context) {

@@ -16,6 +16,8 @@ export interface Order {
 }
 
 const shop = defineMachine({
+  // The bank of test/real/faults/ is atomic.
+  atomic: false,
   state: () => ({ orders: new Map<string, Order>(), isFrozen: false }),
   commands: {
     place({ orders }, { id, afterMs }: { id: string; afterMs: number }, { now, random, setTimer, addJob }): number {

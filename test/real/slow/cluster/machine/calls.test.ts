@@ -3,6 +3,7 @@ import { after, before, describe, it } from 'node:test'
 import { freePorts } from '../../../../../scripts/harness/ports.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { deferred } from '../../../../../src/js/client/calls/waiting.ts'
+import { atomicMark } from '../../../../../src/js/machine/log-commands.ts'
 import { defineMachine } from '../../../../../src/js/machine/machine.ts'
 import { Link, patiently, Stage } from '../../../../tools/cluster/machine/stage.ts'
 import { failureOf } from '../../../../tools/cluster/refusals.ts'
@@ -26,7 +27,12 @@ describe('a timer', () => {
     await until('six idle seconds', () => Date.now() > dueMs - 3_600_000 + 6000)
     assert.equal(await countOf('distant'), 0)
     assert.deepEqual(await stage.commands(), [
-      { machine: 'begin', version: 1, names: ['note', 'remind', 'ring', 'post', 'fail'], state: '{"notes":[]}' },
+      {
+        machine: 'begin',
+        version: 1,
+        names: ['note', 'remind', 'ring', 'post', 'fail', atomicMark],
+        state: '{"notes":[]}',
+      },
       { call: 'remind', args: { text: 'distant', afterMs: 3_600_000 } },
     ])
   })
@@ -69,8 +75,8 @@ describe('a call', () => {
     assert.deepEqual([one.cause, other.cause], [new RangeError('one'), new RangeError('other')])
   })
 
-  it('keeps the changes of a command that throws, and drops its timers and jobs', async () => {
-    assert.deepEqual([await countOf('before one'), await countOf('one')], [1, 0])
+  it('drops the changes, timers and jobs of a command that throws', async () => {
+    assert.deepEqual([await countOf('before one'), await countOf('one')], [0, 0])
     await book.ring('last')
     const jobs = await stage.jobs('rings', 12)
     assert.deepEqual([jobs.length, jobs.at(-1)], [12, 'last'])
@@ -85,9 +91,10 @@ describe('a call', () => {
   })
 
   it('rejects again when the key of a failed call is repeated', async () => {
-    for (const _ of [1, 2])
-      assert.equal((await failureOf(book.fail('twice', { key: 'request-2' }))).code, 'command-failed')
-    assert.equal(await countOf('before twice'), 1)
+    const fail = () => failureOf(book.fail('twice', { key: 'request-2' }))
+    const [first, second] = [await fail(), await fail()]
+    assert.deepEqual([first.code, second.code], ['command-failed', 'command-failed'])
+    assert.deepEqual(second.committed, first.committed ?? assert.fail())
   })
 
   it('leaves the log unchanged when its arguments are not JSON', async () => {
@@ -102,7 +109,11 @@ describe('a call', () => {
   })
 
   it('can come from another program, and a wrong one stops nothing', async () => {
-    const resultOf = async (command: unknown) => (await stage.client().propose(command)).result
+    const resultOf = async (command: unknown) => {
+      const { hash, ...result } = Object((await stage.client().propose(command)).result)
+      assert.equal(typeof hash, 'number')
+      return result
+    }
     const length = await book.read(({ notes }) => notes.length)
     assert.deepEqual(await resultOf({ call: 'note', args: 'foreign' }), { value: length + 1 })
     assert.deepEqual(await resultOf({ call: 'ntoe' }), { error: 'unknown-command' })

@@ -8,7 +8,6 @@ import { Exports } from '../../../../../src/js/machine/snapshots/exports.ts'
 import { patiently, Stage } from '../../../../tools/cluster/machine/stage.ts'
 
 const counter = defineMachine({
-  atomic: true,
   state: () => ({ count: 0 }),
   commands: { add: (state) => ++state.count },
 })

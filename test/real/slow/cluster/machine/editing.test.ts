@@ -44,7 +44,7 @@ describe('under dev with a watcher', { concurrency: true }, () => {
     assert.deepEqual(await edit('const step', '/* A comment. */ const step'), [2, 0])
     assert.deepEqual(await edit('commands: {', 'commands: { other() {},'), [1, 1])
     assert.deepEqual(await edit('count: 0', 'count: 0, names: []'), [1, 2])
-    assert.deepEqual(await edit('version: 1', 'atomic: true, version: 1'), [1, 3])
+    assert.deepEqual(await edit('version: 1', 'atomic: false, version: 1'), [1, 3])
     assert.deepEqual(await edit('step = 1', 'step = 5'), [5, 4])
     assert.deepEqual(await edit('version: 1', 'version: 2'), [10, 4])
     assert.deepEqual(await edit('version: 2', 'version: 1'), [5, 5])

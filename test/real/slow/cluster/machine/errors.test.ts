@@ -23,8 +23,11 @@ describe('the error', () => {
     const answer = await fetch(`${stage.placeOf().url}/v1/commands`, { method: 'POST', headers, body })
     const { index } = Object(await answer.json())
     await stage.reported(/no ink/)
-    assert.match((await stage.problem('n1', 'command-not-atomic')).what, /^1 command has thrown.*no ink/)
-    const { machine, members } = await stage.client().status(patiently)
+    const { machine, members } = await stage.shows(
+      'n1',
+      'the error',
+      ({ machine }) => machine?.failedCommands?.length === 1,
+    )
     assert.deepEqual(machine?.failedCommands, [{ index, command: 'fail', message: 'no ink' }])
     assert.doesNotMatch(JSON.stringify(members), /failedCommands/)
   })

@@ -45,6 +45,8 @@ describe('three instances', () => {
 
 function lottery(draw: (random: () => number) => number) {
   return defineMachine({
+    // The result of an atomic command would also show the difference of the state.
+    atomic: false,
     state: () => ({ tickets: new Map<string, number>() }),
     commands: {
       buy(state, user: string, { random, addJob }) {

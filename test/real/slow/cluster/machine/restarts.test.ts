@@ -18,7 +18,7 @@ const kept = {
     setTimer('hold', '1d', this.expire)
   },
 }
-const rules = { atomic: true, state: () => ({ account: { cents: 0 } }) }
+const rules = { state: () => ({ account: { cents: 0 } }) }
 const bank = defineMachine({ ...rules, commands: { ...kept, expire() {} } })
 
 let stage: Stage

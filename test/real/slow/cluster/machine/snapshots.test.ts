@@ -8,6 +8,8 @@ import { failureOf } from '../../../../tools/cluster/refusals.ts'
 
 const size = 200_000
 const table = defineMachine({
+  // An atomic command could not spoil the state.
+  atomic: false,
   state: () => ({ rows: [] as { count: number; text: unknown }[] }),
   commands: {
     fill({ rows }) {

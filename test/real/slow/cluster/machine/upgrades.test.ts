@@ -11,6 +11,7 @@ interface State {
 }
 
 const rules = {
+  atomic: false,
   state: (): State => ({ balance: 0 }),
   commands: { add: (state: State, amount: number) => (state.balance += amount) },
 }

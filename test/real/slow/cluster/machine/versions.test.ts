@@ -66,7 +66,8 @@ describe('a machine with versions', () => {
       const { results } = await stage.client().commandResults(committed?.index ?? 0)
       return results.length === 3 && results.every(({ result }) => result !== null) && results
     })
-    for (const { result } of results) assert.equal(result, '{"error":"unknown-command"}')
+    assert.match(String(results[0]?.result), /^{"error":"unknown-command","hash":-?\d+}$/)
+    assert.equal(new Set(results.map(({ result }) => result)).size, 1)
   })
 
   it('keeps the old rules during a rolling deployment, in which a new command waits for its version', async () => {
