@@ -13,14 +13,6 @@ updates:
       - dependency-name: bullmq-oldest
       - dependency-name: '@types/node'
         update-types: ['version-update:semver-major']
-      - dependency-name: '@nestjs/co*'
-        update-types: ['version-update:semver-major']
-      - dependency-name: '@babel/parser'
-        update-types: ['version-update:semver-major']
-      - dependency-name: commander
-        update-types: ['version-update:semver-major']
-      - dependency-name: undici
-        update-types: ['version-update:semver-major']
   - package-ecosystem: github-actions
     directory: /
     schedule:

@@ -14,7 +14,6 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        node: ['20', '24']
         stage:
           - check
           - faults
@@ -31,7 +30,6 @@ jobs:
     uses: ./.github/workflows/stage.yml
     with:
       stage: ${{ matrix.stage }}
-      node: ${{ matrix.node }}
 
   # The two commands of the README.
   macos:
@@ -47,6 +45,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci && npm run demo
       - run: npm ci && npm test

@@ -15,4 +15,3 @@ jobs:
     uses: ./.github/workflows/stage.yml
     with:
       stage: ${{ matrix.stage }}
-      node: '24'

@@ -4,7 +4,6 @@ on:
   workflow_call:
     inputs:
       stage: {type: string, required: true}
-      node: {type: string, required: true}
 permissions:
   contents: read
 jobs:
@@ -12,7 +11,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
-      image: node:${{ inputs.node }}-bookworm
+      image: node:26-bookworm
       # The tests create network namespaces, loop devices and machines with systemd. Those machines need an overlay in
       # /tmp, which cannot lie on the container's own overlay.
       options: --privileged --init --volume /dev:/dev --volume /tmp

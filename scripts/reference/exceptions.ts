@@ -25,7 +25,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
   Availability: [
     'A new cluster needs every node in `MEMBERS`. It may not start while two machines have the same `NODE_ID`. Jobs and locks work only after one leader has reached all of those nodes.',
     'After a power cut, the election waits for one voter more than a majority, or for 30 seconds (`BOOT_WAIT_MS`).',
-    'With early releases of Node.js 24, such as 24.3, a node or a command can fail under `--jitless`, or under a limit on its address space (`ulimit -v`). Use the newest release of Node.js 24.',
+    'Under `--jitless`, a node cannot send webhooks, because its HTTP client needs WebAssembly.',
     'The cluster does not wait for a node whose link or disk takes entries more slowly than they are written. That node falls behind, and its own clients may get no locks until it has caught up.',
     'A member that has left can return only through a machine that it knew, or one in `JOIN`.',
     'An upgrade does not wait for a member that has left or was removed. If its node still has the earlier release afterwards, it exits.',

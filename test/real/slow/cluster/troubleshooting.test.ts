@@ -30,9 +30,9 @@ const poisonedStatus = `${poisoned}
           For details and the manual, run \`raft-sidecar why\`.
 
 MEMBER  ROLE      FOR  LOG LACKS  FREE DISK  APP             RELEASE  NODE.JS
-n1      leader    15s  nothing    70 GiB     listener FAILS  ${version}   20.20.2
-n2      follower  16s  nothing    70 GiB     listener FAILS  ${version}   20.20.2
-n3      follower  16s  nothing    70 GiB     listener FAILS  ${version}   20.20.2
+n1      leader    15s  nothing    70 GiB     listener FAILS  ${version}   26.15.1
+n2      follower  16s  nothing    70 GiB     listener FAILS  ${version}   26.15.1
+n3      follower  16s  nothing    70 GiB     listener FAILS  ${version}   26.15.1
 ...
 `
 

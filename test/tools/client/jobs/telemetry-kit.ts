@@ -1,4 +1,4 @@
-// Registers a small tracer with the real API of OpenTelemetry. The SDK has 15 MB, and lags behind the API on Node 20.
+// Registers a small tracer with the real API of OpenTelemetry. The SDK has 15 MB.
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { randomBytes } from 'node:crypto'
