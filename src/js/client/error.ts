@@ -116,8 +116,8 @@ export interface OwnCodes {
    */
   'step-result-emptied': true
   /**
-   * A handler has left the steps and waits that its job has saved, or has made an invalid call. The
-   * job uses no attempt, and runs again every 30 seconds.
+   * A handler has left the steps and waits that its job has saved, or has made an invalid call. The job uses no
+   * attempt, and runs again every 30 seconds.
    *
    * Deploy a corrected handler. If the steps have changed, raise the version and keep the old steps for older jobs. If
    * some jobs have taken the new path meanwhile, recognise them with `saved`.
