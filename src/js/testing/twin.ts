@@ -26,7 +26,7 @@ export interface TwinOutcome {
   /** The commands that ran, in words. */
   readonly subject: string
   readonly thrown: readonly { readonly timer: string | null; readonly command: string; readonly error: unknown }[]
-  /** `Date.now()` and `Math.random()`, if they were called. */
+  /** The clocks and `Math.random()`, if they were called. */
   readonly sources: ReadonlySet<string>
 }
 
@@ -180,10 +180,29 @@ function replaceSources([nowMs, firstDraw]: readonly [number, number], used: Set
     apply: (date) => String(new date(now())),
     construct: (date, args, target) => Reflect.construct(date, args.length === 0 ? [now()] : args, target),
   })
+  const undoTemporal = replaceTemporalNow(() => used.add('Temporal.Now') && nowMs)
   return () => {
     globalThis.Date = real.date
     Math.random = real.random
+    undoTemporal()
   }
+}
+
+/** Returns a function that undoes it. */
+function replaceTemporalNow(now: () => number): () => void {
+  // Node.js can be built without Temporal.
+  if (typeof Temporal === 'undefined') return () => {}
+  const real = Object.getOwnPropertyDescriptors(Temporal.Now)
+  const instant = () => Temporal.Instant.fromEpochMilliseconds(Math.trunc(now()))
+  const zoned = (zone: Temporal.TimeZoneLike = Temporal.Now.timeZoneId()) => instant().toZonedDateTimeISO(zone)
+  Object.assign(Temporal.Now, {
+    instant,
+    zonedDateTimeISO: zoned,
+    plainDateTimeISO: (zone) => zoned(zone).toPlainDateTime(),
+    plainDateISO: (zone) => zoned(zone).toPlainDate(),
+    plainTimeISO: (zone) => zoned(zone).toPlainTime(),
+  } satisfies Omit<typeof Temporal.Now, 'timeZoneId'>)
+  return () => Object.defineProperties(Temporal.Now, real)
 }
 
 function snapshotOf(replica: Replica): Buffer {

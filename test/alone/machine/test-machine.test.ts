@@ -83,6 +83,18 @@ describe('testMachine', () => {
   })
 })
 
+describe('testMachine finds the clock of Temporal', {
+  skip: !globalThis.Temporal && 'this build lacks Temporal',
+}, () => {
+  for (const name of ['instant', 'zonedDateTimeISO', 'plainDateTimeISO', 'plainDateISO', 'plainTimeISO'])
+    it(`in Temporal.Now.${name}(), and puts the real clock back`, async () => {
+      const real = Temporal.Now[name]
+      const machine = tested({ run: () => String(Temporal.Now[name]('UTC')).slice(0, 10) })
+      await assert.rejects(machine.run(), /command run is not deterministic: its result .* It calls Temporal\.Now:/)
+      assert.equal(Temporal.Now[name], real)
+    })
+})
+
 describe('testMachine finds', () => {
   let outside = 0
   const defaults = { isPaid: false }
