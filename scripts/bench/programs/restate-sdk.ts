@@ -25,15 +25,7 @@ interface Sdk {
 export function loadSdk(directory: string): Sdk {
   // The SDK would otherwise log each call to standard output, which carries the results of this program.
   process.env.RESTATE_LOGGING = 'ERROR'
-  // Node.js 20 lacks this function. Each handler would fail, and Restate would retry it indefinitely.
-  if (!('withResolvers' in Promise)) Object.assign(Promise, { withResolvers })
   return requireFrom<Sdk>(directory, '@restatedev/restate-sdk')
-}
-
-function withResolvers() {
-  const resolvers = {}
-  const promise = new Promise((resolve, reject) => Object.assign(resolvers, { resolve, reject }))
-  return { promise, ...resolvers }
 }
 
 export async function register(

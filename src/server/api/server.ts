@@ -17,7 +17,7 @@ import { addRepair } from './application/repair.ts'
 import { keepBodiesUnread } from './bodies/body.ts'
 import { BodyBudget } from './bodies/body-budget.ts'
 import { outlastBody } from './bodies/unread-body.ts'
-import { addChannel, UpgradableRequest } from './channel/upgrade.ts'
+import { addChannel, shouldUpgrade } from './channel/upgrade.ts'
 import { addAudit } from './cluster/audit.ts'
 import { addBackups } from './cluster/backups.ts'
 import { addCaller } from './cluster/caller.ts'
@@ -307,7 +307,7 @@ function createListener(
   }
   const app: FastifyInstance = Fastify({
     logger: false,
-    http: { IncomingMessage: UpgradableRequest, ServerResponse: NotedResponse },
+    http: { ServerResponse: NotedResponse, shouldUpgradeCallback: shouldUpgrade },
     keepAliveTimeout: keepAliveTimeoutMs,
     requestTimeout: requestTimeoutMs,
     // The `onRequest` hook refuses requests during a shutdown instead, with problem+json.

@@ -47,11 +47,6 @@ export function isIndex(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
 }
 
-/** Whether the text has no unpaired surrogate. Node has this method since version 20, but ES2023 lacks its type. */
-export function isWellFormed(text: string): boolean {
-  return (text as string & { isWellFormed(): boolean }).isWellFormed()
-}
-
 /** Undefined when the text is not JSON, or nests too deep. */
 export function parseJson(text: string, maxDepth = maxJsonDepth): unknown {
   try {

@@ -232,7 +232,7 @@ export class Raft {
     const configuration = s.log.configuration
     const isNewConfiguration = configuration !== this.#announcedConfiguration
     this.#announcedConfiguration = configuration
-    // List every field instead of spreading: in Node.js 20, a spread followed by more properties is slow.
+    // List every field instead of spreading: a spread followed by more properties is slow.
     return {
       send,
       saves,

@@ -1,7 +1,7 @@
 // The commands of the store. The payload of their entry is one line of JSON. For `set`, the value follows on the next
 // lines, exactly as it was sent. Transactions also have a short form: see transaction-lines.ts.
 
-import { depthProblem, fieldsOf, isIndex, isWellFormed, jsonProblem, maxJsonDepth, parseJson } from '../json/json.ts'
+import { depthProblem, fieldsOf, isIndex, jsonProblem, maxJsonDepth, parseJson } from '../json/json.ts'
 import { ApplicationCommand } from './application.ts'
 import type { MetaPatch } from './commands/job-changes.ts'
 import { TableCommand } from './commands/table-command.ts'
@@ -212,7 +212,7 @@ export function keyProblem(key: unknown): string | null {
   if (key.length * 3 > maxKeyBytes && Buffer.byteLength(key) > maxKeyBytes) {
     return `takes more than ${maxKeyBytes} bytes as UTF-8: use a shorter key`
   }
-  if (!isWellFormed(key)) return 'contains an unpaired surrogate, which a URL cannot encode: use complete characters'
+  if (!key.isWellFormed()) return 'contains an unpaired surrogate, which a URL cannot encode: use complete characters'
   return null
 }
 

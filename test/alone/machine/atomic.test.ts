@@ -73,10 +73,28 @@ it('drafts print, compare and copy like the values that they stand for', () => {
     isDeepStrictEqual(copy(own), state()),
     [].concat(own.queue),
     Object.fromEntries(own.wallets),
-    [...(own.seen.union?.(new Set(['b'])) ?? [])],
-    own.wallets.keys().toArray?.() ?? null,
+    [...own.seen.union(new Set(['b']))],
+    [...new Set(['b']).union(own.seen)],
+    own.wallets.keys().toArray(),
+    Iterator.concat(own.seen, own.wallets.keys()).toArray(),
   ]
   assert.deepEqual(logWith(run).call('run').value, run(state()))
+})
+
+it('getOrInsert and getOrInsertComputed change a Map only if the command succeeds', () => {
+  const pay = ({ wallets }) => {
+    wallets.getOrInsert('ada', { cents: 0 }).cents++
+    wallets.getOrInsertComputed('bob', assert.fail).cents++
+    wallets.getOrInsert('eve', { cents: 0 }).cents++
+    wallets.getOrInsertComputed('joe', (name) => ({ cents: name.length })).cents++
+    return wallets.size
+  }
+  const log = logWith((own, fails) => (pay(own) && fails ? assert.fail('refused') : own.wallets.size))
+  const expected = state()
+  assert.equal(log.call('run', true).error, 'command-failed')
+  assert.deepEqual([...log.state.wallets], [...expected.wallets])
+  assert.equal(log.call('run', false).value, pay(expected))
+  assert.deepEqual([...log.state.wallets], [...expected.wallets])
 })
 
 it('nothing outside a command can change the state', () => {

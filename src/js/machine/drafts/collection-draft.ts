@@ -103,7 +103,7 @@ interface BaseKeys {
 }
 
 /** It sees changes during the iteration, as a real iterator does. A generator would be closed by `break`. */
-class Cursor<Item> implements IterableIterator<Item> {
+class Cursor<Item> extends Iterator<Item> {
   readonly #draft: CollectionDraft
   readonly #keys: BaseKeys
   readonly #itemOf: (key: unknown) => Item
@@ -112,6 +112,7 @@ class Cursor<Item> implements IterableIterator<Item> {
   #additions: Iterator<unknown> | null = null
 
   constructor(draft: CollectionDraft, keys: BaseKeys, itemOf: (key: unknown) => Item) {
+    super()
     this.#draft = draft
     this.#keys = keys
     this.#itemOf = itemOf
@@ -131,13 +132,7 @@ class Cursor<Item> implements IterableIterator<Item> {
     const step = this.#additions.next()
     return step.done ? step : { value: this.#itemOf(step.value), done: false }
   }
-
-  [Symbol.iterator](): this {
-    return this
-  }
 }
-// This gives it `map`, `toArray` and the others, on a release of Node.js that has them.
-Object.setPrototypeOf(Cursor.prototype, Object.getPrototypeOf(Object.getPrototypeOf([].keys())))
 
 /** A collection stores -0 as 0. */
 function asKey(key: unknown): unknown {
@@ -169,13 +164,11 @@ const mapMethods = methodsOf<CollectionDraft>({
     draft.write(key, value)
     return draft.face
   },
-  ...('getOrInsert' in Map.prototype && {
-    getOrInsertComputed,
-    getOrInsert: (draft, key: unknown, value: unknown) => getOrInsertComputed(draft, key, () => value),
-  }),
+  getOrInsertComputed,
+  getOrInsert: (draft, key: unknown, value: unknown) => getOrInsertComputed(draft, key, () => value),
 })
 
-/** Node.js 22 has added these. They only read, so they run on a copy. */
+/** These only read, so they run on a copy. */
 const setAlgebra = [
   'union',
   'intersection',
@@ -184,13 +177,10 @@ const setAlgebra = [
   'isSubsetOf',
   'isSupersetOf',
   'isDisjointFrom',
-]
-  .filter((name) => name in Set.prototype)
-  .map((name) => [
-    name,
-    (draft: CollectionDraft, other: unknown) =>
-      Reflect.get(Set.prototype, name).call(new Set(common.keys(draft)), other),
-  ])
+].map((name) => [
+  name,
+  (draft: CollectionDraft, other: unknown) => Reflect.get(Set.prototype, name).call(new Set(common.keys(draft)), other),
+])
 
 const setMethods = methodsOf<CollectionDraft>({
   ...common,

@@ -4,7 +4,6 @@
 import { Type } from 'typebox'
 import { exactDuration, readDurationMs } from '../../../common/duration.ts'
 import { parseSizeBytes } from '../../../common/size.ts'
-import { isWellFormed } from '../../json/json.ts'
 import { isPlainName } from '../../store/commands/fields.ts'
 import { limits } from '../../store/commands/limits.ts'
 import { quoted } from '../bodies/exact-body.ts'
@@ -78,7 +77,7 @@ export function integerOf(name: string, text: string, least: number, most: numbe
 export function nameOf(name: string, text: string): string {
   // Refuse a stray CR or byte order mark. A script saved on Windows would otherwise take a different lock.
   if (/^\uFEFF|\r\n?$/.test(text)) throw wrong(name, text, 'remove the line end or the byte order mark from it')
-  if (text.length > 0 && text.length <= limits.nameLength && isWellFormed(text)) return text
+  if (text.length > 0 && text.length <= limits.nameLength && text.isWellFormed()) return text
   throw wrong(name, text, `give 1 to ${limits.nameLength} complete characters`)
 }
 

@@ -29,7 +29,7 @@ export function whyNoAnswer(error: unknown): string {
     return 'the server sent "100 Continue" without being asked, and this node cannot read an answer after that. Turn it off in the server'
   if (hasCode(error, 'EPIPE')) return `${messageOf(error)}. ${unreadBody}`
   if (!unknownAuthorityCodes.some((code) => hasCode(error, code))) return messageOf(error)
-  // Newer releases of Node.js append their own advice.
+  // Node.js appends its own advice.
   const [message] = messageOf(error).split(';')
   return `${message}. To trust a private authority, start this node with NODE_EXTRA_CA_CERTS set to the file of its certificate`
 }

@@ -1,7 +1,6 @@
 // The shapes of the fields that several commands have.
 
 import { maxHoldReasonLength, maxStepNameLength } from '../../../common/workflow.ts'
-import { isWellFormed } from '../../json/json.ts'
 import { integer, object, optional, text } from '../shape.ts'
 import { limits } from './limits.ts'
 
@@ -29,6 +28,6 @@ export const failureTarget = object({ queue: isPlainName, name: optional(name) }
 /** A snapshot and a stream of events hold each text on one line. Its syntax is checked where it enters the cluster. */
 export function jsonText(value: unknown): value is string {
   return (
-    typeof value === 'string' && value !== '' && !value.includes('\n') && !value.includes('\r') && isWellFormed(value)
+    typeof value === 'string' && value !== '' && !value.includes('\n') && !value.includes('\r') && value.isWellFormed()
   )
 }

@@ -24,7 +24,6 @@ for (let round = 0; round < 40; round++) {
 }`
 
 const wasm = ['--no-wasm-dynamic-tiering', '--no-wasm-tier-up']
-const compiler = ['--interrupt-budget=15000', '--no-turbo-loop-peeling']
 const garbage = '--heap-growing-percent=50'
 const young = '--semi-space-growth-factor=1'
 
@@ -38,14 +37,13 @@ async function flagsOn(release: string, execArgv: readonly string[] = [], NODE_O
   return [...new Set(stdout.match(/--\S+/g))].filter((flag) => flag !== '--semi-space-growth-factor=2')
 }
 
-test('a node sets flags of V8 on Node.js 20 to 26, and on no later release', async () => {
-  assert.deepEqual(await flagsOn('20.18.1'), [...wasm, ...compiler, garbage, young])
+test('a node sets flags of V8 on Node.js 26, and on no later release', async () => {
   assert.deepEqual(await flagsOn('26.9.0'), [...wasm, garbage, young])
   assert.deepEqual(await flagsOn('27.0.0'), [])
 })
 
 test('a node leaves alone what the user has set', async () => {
-  assert.deepEqual(await flagsOn('24.3.0', [], '--max-semi-space-size=32'), [...wasm, garbage])
-  assert.deepEqual(await flagsOn('24.3.0', ['--max_semi_space_size=32', '--heap-growing-percent=80']), wasm)
-  assert.deepEqual(await flagsOn('20.18.1', ['--wasm-tier-up', '--turbo-loop-peeling']), [compiler[0], garbage, young])
+  assert.deepEqual(await flagsOn('26.9.0', [], '--max-semi-space-size=32'), [...wasm, garbage])
+  assert.deepEqual(await flagsOn('26.9.0', ['--max_semi_space_size=32', '--heap-growing-percent=80']), wasm)
+  assert.deepEqual(await flagsOn('26.9.0', ['--wasm-tier-up']), [garbage, young])
 })

@@ -7,9 +7,7 @@ import { FinishChanges } from '../outcomes.ts'
 import { Scope } from './errors.ts'
 import type { Owner } from './owner.ts'
 
-/** It is enabled only while works run, because before Node 24 it slows down every promise of the process. */
 const current = new AsyncLocalStorage<StepWork>()
-let runningWorks = 0
 
 export class StepWork extends Scope {
   readonly name: string
@@ -36,12 +34,10 @@ export class StepWork extends Scope {
         throw new TypeError('Cannot add changes to a step that is finished: call onFinish before its work returns')
       this.changes.add(changes)
     }
-    runningWorks++
     try {
       return await current.run(this, act, { signal, onFinish })
     } finally {
       this.#isRunning = false
-      if (--runningWorks === 0) current.disable()
     }
   }
 }
