@@ -237,7 +237,7 @@ export function parseKey(text: string): string {
 export function parseApi(text: string): string {
   if (/^unix:\/./.test(text)) return text
   const address = withScheme(text)
-  const url = URL.canParse(address) ? new URL(address) : null
+  const url = URL.parse(address)
   if (url?.protocol === 'https:')
     throw new InvalidArgumentError(
       'The API has no TLS: give http://host:port. Only the client libraries reach a node through a proxy with TLS.',

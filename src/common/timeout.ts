@@ -15,9 +15,7 @@ const realTimers: Timers = {
 
 /** Settles like the work, or resolves with undefined after the timeout. The work then continues. */
 export async function atMost<T>(timeoutMs: number, work: Promise<T>, timers = realTimers): Promise<T | undefined> {
-  let cancel = () => {}
-  const timeout = new Promise<undefined>((resolve) => {
-    cancel = timers.after(timeoutMs, () => resolve(undefined))
-  })
-  return await Promise.race([work, timeout]).finally(cancel)
+  const timeout = Promise.withResolvers<undefined>()
+  const cancel = timers.after(timeoutMs, () => timeout.resolve(undefined))
+  return await Promise.race([work, timeout.promise]).finally(cancel)
 }

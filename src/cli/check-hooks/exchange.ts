@@ -77,13 +77,11 @@ export class HookExchange {
   }
 
   async read(response: IncomingMessage): Promise<Buffer> {
-    const chunks: Uint8Array[] = []
     try {
-      for await (const chunk of response) chunks.push(chunk)
+      return Buffer.concat(await Array.fromAsync(response))
     } catch (error) {
       throw this.#noAnswer(error)
     }
-    return Buffer.concat(chunks)
   }
 
   /** Reads the body of a response, and returns the answer as a node would see it. */

@@ -145,11 +145,11 @@ function whyUnread(index: number, { status, message }: SidecarError): string {
 
 /** Members with the same answer share a line. */
 function answerLines({ index, command, results }: CommandResults): readonly string[] {
-  const membersByAnswer = new Map<string, readonly string[]>()
+  const membersByAnswer = new Map<string, string[]>()
   const replays: string[][] = []
   for (const { member, result, before } of results) {
     const answer = result === null ? '(no longer kept)' : oneLine(result)
-    if (before === null) membersByAnswer.set(answer, [...(membersByAnswer.get(answer) ?? []), member])
+    if (before === null) membersByAnswer.getOrInsert(answer, []).push(member)
     else replays.push([`  ${member} before`, oneLine(before)], [`  ${member} on the replay`, answer])
   }
   return [

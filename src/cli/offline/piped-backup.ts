@@ -1,6 +1,6 @@
 // `restore -`: saves standard input as a temporary file, because a restore reads its backup several times.
 
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdtempDisposable, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { exitCodes, FatalError, messageOf } from '../../server/base/errors.ts'
@@ -14,12 +14,8 @@ export async function withPipedBackup<T>(
     const message = `Cannot save the backup from standard input: ${messageOf(cause)}. Nothing was changed. ${advice}.`
     throw new FatalError(exitCodes.ioError, message, { cause })
   }
-  const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-')).catch(refuse)
-  try {
-    const path = join(directory, 'standard-input')
-    await writeFile(path, input).catch(refuse)
-    return await use(path)
-  } finally {
-    await rm(directory, { recursive: true })
-  }
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'raft-sidecar-')).catch(refuse)
+  const path = join(directory.path, 'standard-input')
+  await writeFile(path, input).catch(refuse)
+  return await use(path)
 }

@@ -44,16 +44,12 @@ export class SidecarConnection {
 
   takesOf(storeName: string): ManualTakes {
     if (!this.#takes.has(storeName)) forgetUnused(this.#takes, (takes) => takes.closeIfUnused())
-    const takes = this.#takes.get(storeName) ?? new ManualTakes(this, storeName)
-    this.#takes.set(storeName, takes)
-    return takes
+    return this.#takes.getOrInsertComputed(storeName, () => new ManualTakes(this, storeName))
   }
 
   orderOf(storeName: string): AddingOrder {
     if (!this.#orders.has(storeName)) forgetUnused(this.#orders, ({ isIdle }) => isIdle)
-    const order = this.#orders.get(storeName) ?? new AddingOrder(this)
-    this.#orders.set(storeName, order)
-    return order
+    return this.#orders.getOrInsertComputed(storeName, () => new AddingOrder(this))
   }
 
   /** Resolves when the sidecar answers. Rejects if it refuses this client. */

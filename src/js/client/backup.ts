@@ -85,15 +85,14 @@ export async function downloadLog(
   const request = requestOf('downloadLog', 'GET /v1/backups/log', options, { ...once, confirm: '?confirm' })
   const sent = { ...request, query: { ...request.query, from: String(from) }, node: await caller.nodes.choose() }
   let about!: Omit<LogDownload, 'records'>
-  const parts: Uint8Array[] = []
   const body = caller.stream(sent, timeoutMs, signal, ({ status, headers }) => {
     if (headers.get('raft-log-through') === null)
       throw malformed('The log came without raft-log-through', status, false)
     const [termId, through] = [Number(headers.get('raft-log-term-id')), Number(headers.get('raft-log-through'))]
     about = { termId, through, isConfirmed: headers.get('raft-log-confirmed') === 'true' }
   })
-  for await (const part of body) parts.push(part)
-  return { ...about, records: Buffer.concat(parts) }
+  const records = Buffer.concat(await Array.fromAsync(body))
+  return { ...about, records }
 }
 
 /** Passes the backup's bytes on, and throws if the stream does not end after exactly `sizeBytes`. */

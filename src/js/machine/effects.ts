@@ -74,8 +74,7 @@ export class Effects {
       if (effect.kind === 'set') timers.set(effect.timer)
       else if (effect.kind === 'clear') timers.clear(effect.name)
       else {
-        const outbox = outboxes.get(effect.queue) ?? new Outbox({ count: firstCount, hash: 0 })
-        outboxes.set(effect.queue, outbox)
+        const outbox = outboxes.getOrInsertComputed(effect.queue, () => new Outbox({ count: firstCount, hash: 0 }))
         outbox.add(effect.text)
         observer.addedJob(effect.queue)
       }

@@ -36,7 +36,7 @@ export function addressOf({ port, host }: StartOptions): { readonly port: number
     throw new TypeError(
       'Cannot start the machine: the nodes of "raft-sidecar dev" deliver no commands. Add the option --hooks to it.',
     )
-  const url = URL.canParse(given || usualUrl) ? new URL(given || usualUrl) : null
+  const url = URL.parse(given || usualUrl)
   if (url?.protocol !== 'http:')
     throw new TypeError(
       "Cannot start the machine: RAFT_APP_URL does not begin with http://. Set it to the sidecar's APP_URL.",

@@ -55,8 +55,7 @@ export class OutboxSweeper {
    */
   async #deleteMarks(): Promise<void> {
     const { client, replica, catchUp } = this.#parts
-    const marks = []
-    for await (const mark of client.kv.list<Mark | null>({ prefix: markPrefix })) marks.push(mark)
+    const marks = await Array.fromAsync(client.kv.list<Mark | null>({ prefix: markPrefix }))
     await catchUp()
     const { outboxes, firstCount = 0 } = replica.contents ?? {}
     const freed = marks.filter(

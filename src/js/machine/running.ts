@@ -237,9 +237,7 @@ export class Running {
 
   #moverOf(queue: string): JobMover | null {
     if (this.#calls.isClosing) return null
-    const mover = this.#movers.get(queue) ?? new JobMover(this.#parts, queue)
-    this.#movers.set(queue, mover)
-    return mover
+    return this.#movers.getOrInsertComputed(queue, () => new JobMover(this.#parts, queue))
   }
 
   /** A command that is new in this release waits for its version. The sidecar names the members that hold it back. */

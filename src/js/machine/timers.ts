@@ -92,8 +92,6 @@ export class Timers implements Iterable<Timer> {
 
   #lineOf({ waitsFor }: Timer): Ordered<Numbered> {
     if (waitsFor === undefined) return this.#byTime
-    const line = this.#byQueue.get(waitsFor) ?? newLine()
-    this.#byQueue.set(waitsFor, line)
-    return line
+    return this.#byQueue.getOrInsertComputed(waitsFor, newLine)
   }
 }

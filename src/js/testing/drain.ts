@@ -90,8 +90,7 @@ async function runAll(
     const unserved = open.find((queue) => queue.waiting > 0 && !isServed(queue))
     if (unserved === undefined) unservedSinceMs.clear()
     else {
-      const sinceMs = unservedSinceMs.get(unserved.name) ?? nowMs()
-      unservedSinceMs.set(unserved.name, sinceMs)
+      const sinceMs = unservedSinceMs.getOrInsert(unserved.name, nowMs())
       if (askedMs - sinceMs < workerGraceMs) continue
     }
     // Slots get a waiting job at once. A worker that asks for it needs a moment, and no delayed job may overtake it.

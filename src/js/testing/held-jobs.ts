@@ -26,8 +26,7 @@ export class HeldJobWatch {
     for (const queue of open) {
       let next: { job: JobInfo; runs: number } | undefined
       for (const job of await this.find([queue], 'delayed')) {
-        const runs = this.#runs.get(keyOf(job)) ?? firstRuns
-        this.#runs.set(keyOf(job), runs)
+        const runs = this.#runs.getOrInsert(keyOf(job), firstRuns)
         if (next === undefined || runs > next.runs) next = { job, runs }
       }
       if (next === undefined) continue

@@ -46,8 +46,6 @@ export interface TestSidecar {
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/** The sandbox of a test runner may lack the symbol. Compilers then use this one for `await using`. */
-const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for('Symbol.asyncDispose')
 const maxLogLength = 4000
 
 /**
@@ -92,5 +90,5 @@ export async function startSidecar(options?: SidecarOptions): Promise<TestSideca
     await ended
   }
   const stop = () => (stopped ??= end())
-  return { url, client, secret, drain: (options) => drain(url, options), stop, [asyncDispose]: stop }
+  return { url, client, secret, drain: (options) => drain(url, options), stop, [Symbol.asyncDispose]: stop }
 }

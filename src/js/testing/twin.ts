@@ -221,7 +221,7 @@ function snapshotAfter({ replica, subject }: TwinOutcome): Buffer {
 function refuseDifference(first: TwinOutcome, firstSnapshot: Buffer, second: TwinOutcome, where: string): void {
   const difference = differenceAfter(first, firstSnapshot, second, snapshotAfter(second))
   if (difference === null) return
-  const sources = [...new Set([...first.sources, ...second.sources])]
+  const sources = [...first.sources.union(second.sources)]
   const remedy =
     sources.length > 0
       ? `It calls ${sources.join(' and ')}: use \`now\` and \`random\` of its third argument instead`

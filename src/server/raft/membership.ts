@@ -162,9 +162,7 @@ export function dropExpiredProgress(s: RaftState, role: Leading): void {
 function track(s: RaftState, role: Leading, id: NodeId): Progress {
   const { maxInFlightMessages, maxMessageBytes, maxInFlightBytes = maxInFlightMessages * maxMessageBytes } = s.options
   const window = { maxMessages: maxInFlightMessages, maxBytes: maxInFlightBytes }
-  const progress = role.progress.get(id) ?? new Progress(s.log.lastIndex, s.nowMs, window)
-  role.progress.set(id, progress)
-  return progress
+  return role.progress.getOrInsertComputed(id, () => new Progress(s.log.lastIndex, s.nowMs, window))
 }
 
 function aWhileFromNow(s: RaftState): number {

@@ -25,9 +25,7 @@ export function joinEqualProblems(
   for (const problem of status.problems) {
     const member = problem.member ?? status.id
     const key = mayJoin(problem) ? keyOf(problem, member) : problem
-    const group = groups.get(key) ?? { first: problem, members: new Set() }
-    group.members.add(member)
-    groups.set(key, group)
+    groups.getOrInsert(key, { first: problem, members: new Set() }).members.add(member)
   }
   return [...groups.values()].map(({ first, members: [, ...rest] }) =>
     rest.length === 0

@@ -392,8 +392,7 @@ export class RowReader {
    * one string.
    */
   #shared(text: string): string {
-    if (!this.#texts.has(text)) this.#texts.set(text, text)
-    return this.#texts.get(text) as string
+    return this.#texts.getOrInsert(text, text)
   }
 
   /**

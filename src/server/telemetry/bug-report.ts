@@ -63,8 +63,7 @@ function sourceOf(file: string): string {
 export function brokenPartLog(logger: Logger, monotonicMs: () => number) {
   const repetitions = new Map<WatchingPart, { loggedMs: number; count: number }>()
   return (part: WatchingPart, error: unknown): void => {
-    const repetition = repetitions.get(part) ?? { loggedMs: Number.NEGATIVE_INFINITY, count: 0 }
-    repetitions.set(part, repetition)
+    const repetition = repetitions.getOrInsert(part, { loggedMs: Number.NEGATIVE_INFINITY, count: 0 })
     const count = ++repetition.count
     if (monotonicMs() - repetition.loggedMs < quietMs) return
     repetitions.set(part, { loggedMs: monotonicMs(), count: 0 })

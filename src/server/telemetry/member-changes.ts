@@ -21,8 +21,8 @@ export function describeMembers({ members }: Configuration): string {
 
 /** A snapshot brings many changes at once. Empty when nothing differs. */
 export function describeChanges(before: Configuration, after: Configuration): string {
-  const names = new Map<string, readonly string[]>()
-  const note = (change: string, { id }: Member) => names.set(change, [...(names.get(change) ?? []), nodeName(id)])
+  const names = new Map<string, string[]>()
+  const note = (change: string, { id }: Member) => names.getOrInsert(change, []).push(nodeName(id))
   const earlier = new Map(before.members.map((member) => [member.id, member]))
   const later = new Set(after.members.map(({ id }) => id))
   for (const member of before.members.filter(({ id }) => !later.has(id)))

@@ -224,8 +224,6 @@ class Part {
   }
 
   #read(job: JobName): Promise<JobRecord | null> {
-    const record = this.#records.get(keyOf(job)) ?? job.queue.job(job.id)
-    this.#records.set(keyOf(job), record)
-    return record
+    return this.#records.getOrInsertComputed(keyOf(job), () => job.queue.job(job.id))
   }
 }

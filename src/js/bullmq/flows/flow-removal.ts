@@ -140,13 +140,8 @@ async function planDeletion({ queue, id, record }: Found, plan: Plan): Promise<v
  * jobs that it has deleted.
  */
 export async function deleteChildren(queue: SidecarQueue, records: readonly JobRecord[]): Promise<string[]> {
-  const byParent = new Map<string, Found[]>()
-  for (const record of records) {
-    const key = keyOf(parentNamed(queue, record.meta?.parent as ParentKeys))
-    const siblings = byParent.get(key) ?? []
-    siblings.push({ queue, id: record.id, record })
-    byParent.set(key, siblings)
-  }
+  const children = records.map((record): Found => ({ queue, id: record.id, record }))
+  const byParent = Map.groupBy(children, ({ record }) => keyOf(parentNamed(queue, record.meta?.parent as ParentKeys)))
   const deleted = await inGroups([...byParent], async ([key, siblings]) => {
     const ids: string[] = []
     for (let at = 0; at < siblings.length; at += maxJobs / 2)

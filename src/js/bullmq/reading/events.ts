@@ -42,9 +42,7 @@ function newId(): string {
 }
 
 function listenerOf(queue: SidecarQueue): Listener {
-  const listener = listeners.get(queue) ?? new Listener(queue)
-  listeners.set(queue, listener)
-  return listener
+  return listeners.getOrInsertComputed(queue, () => new Listener(queue))
 }
 
 /** Resolves when every later event will arrive. Never rejects, because the first read reports the error. */

@@ -200,9 +200,8 @@ export class Holds {
   }
 
   #noteStalled({ queue, id }: StartedJob): void {
-    const ids = this.#stalled.get(queue) ?? []
+    const ids = this.#stalled.getOrInsert(queue, [])
     if (ids.length < maxStalledIds) ids.push(id)
-    this.#stalled.set(queue, ids)
   }
 
   #arrive(job: StartedJob): void {

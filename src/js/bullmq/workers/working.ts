@@ -235,9 +235,7 @@ const fetchers = new WeakMap<SidecarQueue, Fetcher>()
 
 /** Returns the object that fetches jobs for this worker's queue, and creates it on first use. */
 export function fetcherOf(queue: SidecarQueue): Fetcher {
-  const fetcher = fetchers.get(queue) ?? new Fetcher(queue)
-  fetchers.set(queue, fetcher)
-  return fetcher
+  return fetchers.getOrInsertComputed(queue, () => new Fetcher(queue))
 }
 
 /**

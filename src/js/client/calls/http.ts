@@ -100,7 +100,7 @@ function textOf(response: IncomingMessage): Promise<string> {
 
 function targetOf(url: string): RequestOptions {
   if (url.startsWith('unix:')) return { socketPath: url.slice('unix:'.length) }
-  const target = URL.canParse(url) ? new URL(url) : null
+  const target = URL.parse(url)
   if (target !== null && /^https?:$/.test(target.protocol) && target.pathname === '/' && !target.host.includes(','))
     return urlToHttpOptions(target)
   const wanted = 'give http://host:port, https://host:port or unix:/path for each node, in `url` or RAFT_SIDECAR_URL'

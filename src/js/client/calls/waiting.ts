@@ -12,12 +12,9 @@ export interface Deferred<T> {
 
 /** Its rejection does not count as unhandled. */
 export function deferred<T = void>(): Deferred<T> {
-  let settle = {}
-  const promise = new Promise<T>((resolve, reject) => {
-    settle = { resolve, reject }
-  })
-  promise.catch(() => {})
-  return { promise, ...settle } as Deferred<T>
+  const result = Promise.withResolvers<T>()
+  result.promise.catch(() => {})
+  return result
 }
 
 /** Settles like the promise, or resolves with undefined after the time. Rejects with the signal's reason. */

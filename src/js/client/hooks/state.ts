@@ -111,9 +111,7 @@ export class RestoredState implements AsyncIterable<Uint8Array> {
   }
 
   async bytes(): Promise<Buffer> {
-    const parts: Uint8Array[] = []
-    for await (const part of this) parts.push(part)
-    return Buffer.concat(parts)
+    return Buffer.concat(await Array.fromAsync(this))
   }
 
   async text(): Promise<string> {

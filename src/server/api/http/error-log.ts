@@ -51,8 +51,7 @@ export class ErrorLog {
   /** Counts an error. Returns the count of its kind since the last log line, or null if that line is too recent. */
   #countOf(kind: string): number | null {
     const nowMs = performance.now()
-    const repetition = this.#repetitions.get(kind) ?? { loggedMs: Number.NEGATIVE_INFINITY, count: 0 }
-    this.#repetitions.set(kind, repetition)
+    const repetition = this.#repetitions.getOrInsert(kind, { loggedMs: Number.NEGATIVE_INFINITY, count: 0 })
     repetition.count++
     if (nowMs - repetition.loggedMs < quietMs) return null
     const { count } = repetition

@@ -46,8 +46,7 @@ export class JobEnds {
       return () => {}
     }
     const { byId } = this.#queues.get(queue) ?? this.#watchQueue(queue)
-    const waiting = byId.get(id) ?? new Set()
-    byId.set(id, waiting.add(waiter))
+    const waiting = byId.getOrInsert(id, new Set()).add(waiter)
     return () => {
       if (waiting.delete(waiter) && waiting.size === 0) this.#forget(queue, id)
     }
@@ -57,7 +56,7 @@ export class JobEnds {
   async wait(queue: string, id: string, waitMs: number, signal: AbortSignal): Promise<Job | undefined> {
     const found = this.#jobOf(queue, id)
     if (waitMs <= 0 || signal.aborted) return found
-    const { promise, ended, failed } = newWaiter()
+    const { promise, resolve: ended, reject: failed } = Promise.withResolvers<Job | undefined>()
     const stop = this.watch(queue, id, { ended, failed })
     const giveUp = guarded(() => ended(this.#jobOf(queue, id)), failed)
     const timer = setTimeout(giveUp, waitMs)
@@ -121,13 +120,4 @@ export class JobEnds {
     clearInterval(this.#timer)
     this.#timer = undefined
   }
-}
-
-/** Returns a promise of the ended job, with the callbacks that resolve and reject it. */
-function newWaiter(): Waiter & { readonly promise: Promise<Job | undefined> } {
-  let waiter!: Waiter
-  const promise = new Promise<Job | undefined>((ended, failed) => {
-    waiter = { ended, failed }
-  })
-  return { ...waiter, promise }
 }

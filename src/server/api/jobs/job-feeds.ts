@@ -131,8 +131,7 @@ export class JobFeeds {
   join(queue: string, job: string | null, left: AbortSignal): Feed {
     this.#restartIfStoreReplaced()
     const { feeds } = this.#queues.get(queue) ?? this.#watch(queue)
-    const feed = feeds.get(job) ?? new Feed()
-    feeds.set(job, feed)
+    const feed = feeds.getOrInsertComputed(job, () => new Feed())
     feed.listeners++
     this.#endLingering(feed)
     const fail = (error: unknown) => this.#fail([feed], error)

@@ -26,9 +26,7 @@ export class FanOut {
   turn(topic: string, isBehind: boolean): Promise<void> {
     this.#isBehind = isBehind
     return new Promise((resolve) => {
-      const line = this.#lines.get(topic) ?? []
-      line.push(resolve)
-      this.#lines.set(topic, line)
+      this.#lines.getOrInsert(topic, []).push(resolve)
       if (!this.#isServing) void this.#serve()
     })
   }

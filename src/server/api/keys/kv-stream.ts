@@ -117,8 +117,7 @@ export function openKeys(node: Node, prefix: string, lastId: number | null): Nex
 }
 
 function joinFeed(feeds: Map<string, Feed>, prefix: string, left: AbortSignal): Feed {
-  const feed = feeds.get(prefix) ?? new Feed(prefix)
-  feeds.set(prefix, feed)
+  const feed = feeds.getOrInsertComputed(prefix, () => new Feed(prefix))
   feed.watches++
   left.addEventListener('abort', () => {
     if (--feed.watches === 0) feeds.delete(prefix)

@@ -24,9 +24,8 @@ export class PrefixWaits {
    */
   wait(prefix: string, timeoutMs: number, signal: AbortSignal): Promise<number> {
     const { appliedIndex } = this.#node.store
-    const prefixes = this.#waits.get(prefix.length) ?? new Map<string, Set<End>>()
-    const ends = prefixes.get(prefix) ?? new Set()
-    this.#waits.set(prefix.length, prefixes.set(prefix, ends))
+    const prefixes = this.#waits.getOrInsert(prefix.length, new Map())
+    const ends = prefixes.getOrInsert(prefix, new Set())
     return new Promise((resolve, reject) => {
       const leave = () => end()
       const timer = setTimeout(leave, timeoutMs)

@@ -53,5 +53,5 @@ function formsOf(part: string): string[] {
 /** A pattern that prefers the longest of these texts. Without any text, it matches nothing. */
 function anyOf(texts: readonly string[]): string {
   const longestFirst = [...new Set(texts)].sort((a, b) => b.length - a.length)
-  return `(?:${longestFirst.map((text) => text.replaceAll(/[^\w\s]/g, '\\$&')).join('|') || '(?!)'})`
+  return `(?:${longestFirst.map(RegExp.escape).join('|') || '(?!)'})`
 }

@@ -83,11 +83,9 @@ export class StoreApplier {
   #postponed: { readonly commitIndex: number; readonly entries: readonly Entry[] } | null = null
   /** Set while the limits of this turn of the event loop are used up. It resolves in the next turn. */
   #pause: Promise<void> | undefined
+  readonly #stopped = Promise.withResolvers<void>()
   /** Call it when the node has stopped. It releases the callers of `loaded`. */
-  stop: () => void = () => {}
-  readonly #stopped = new Promise<void>((resolve) => {
-    this.stop = resolve
-  })
+  readonly stop = this.#stopped.resolve
 
   constructor(core: Uses, neighbours: Neighbours) {
     this.#core = core
@@ -97,7 +95,7 @@ export class StoreApplier {
   /** Resolves when no snapshot is being installed or loaded. */
   async loaded(): Promise<void> {
     while (this.#state.name === 'installing' && !this.#isStopped)
-      await Promise.race([this.#state.loaded, this.#stopped]).catch(() => {})
+      await Promise.race([this.#state.loaded, this.#stopped.promise]).catch(() => {})
   }
 
   async #readRestoredListeners(): Promise<ListenerRecord | null> {

@@ -121,10 +121,8 @@ function groupsByIndex(members: readonly Witness[]): readonly (readonly [index: 
   const byIndex = new Map<number, Map<number, Witness[]>>()
   for (const member of members) {
     for (const { index, digest } of member.digests) {
-      const byDigest = byIndex.get(index) ?? new Map<number, Witness[]>()
-      const group = byDigest.get(digest) ?? []
+      const group = byIndex.getOrInsert(index, new Map()).getOrInsert(digest, [])
       if (group.at(-1) !== member) group.push(member)
-      byIndex.set(index, byDigest.set(digest, group))
     }
   }
   return [...byIndex].sort(([a], [b]) => a - b).map(([index, byDigest]) => [index, [...byDigest.values()]])

@@ -275,7 +275,7 @@ function tlsOptionsFor(
     // The connecting peer's TLS version selects its proof: TLS 1.3 needs a certificate, and TLS 1.2 needs the secret.
     const ciphers = `TLS_AES_256_GCM_SHA384:${secret.server.ciphers}`
     return {
-      // Node 26 would reject every caller without a certificate, also one with the secret. So `doubtAbout` decides.
+      // Node.js would reject every caller without a certificate, also one with the secret. So `doubtAbout` decides.
       server: { ...certificate.server, ...secret.server, ciphers, maxVersion: 'TLSv1.3', rejectUnauthorized: false },
       // Dial with the secret first. If the certificates are wrong during a switch to them, only the first node whose
       // secret is removed loses its connections.

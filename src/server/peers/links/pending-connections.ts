@@ -13,9 +13,7 @@ export class PendingConnections {
 
   /** Returns a function to call when the connection no longer waits. Calling it again has no effect. */
   enter(address: string, drop: () => void): () => void {
-    const same = this.#byAddress.get(address) ?? new Set()
-    this.#byAddress.set(address, same)
-    same.add(drop)
+    this.#byAddress.getOrInsert(address, new Set()).add(drop)
     this.#size++
     if (this.#size > this.#maxConnections) this.#dropOne()
     return () => this.#leave(address, drop)

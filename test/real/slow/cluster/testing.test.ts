@@ -381,7 +381,7 @@ test('a sidecar works in a sandbox like that of jest, which has its own Array, E
   await own.client.queue('mails').add(null)
   await assert.rejects(own.drain({ queues: ['mails'] }), { code: 'no-workers' })
   // This is what a compiler makes of `await using`.
-  await runInNewContext("own[Symbol.asyncDispose ?? Symbol.for('Symbol.asyncDispose')]()", { own })
+  await runInNewContext('own[Symbol.asyncDispose]()', { own })
   await assert.rejects(own.drain(), { code: 'unreachable' })
 })
 

@@ -25,8 +25,7 @@ export class JobWatchers {
   /** Returns a function that removes the watcher. */
   add(queue: string, changed: JobWatcher, published?: PublicationWatcher): () => void {
     const watcher = { changed, published }
-    const watchers = this.#byQueue.get(queue) ?? new Set()
-    this.#byQueue.set(queue, watchers.add(watcher))
+    const watchers = this.#byQueue.getOrInsert(queue, new Set()).add(watcher)
     return () => {
       if (watchers.delete(watcher) && watchers.size === 0) this.#byQueue.delete(queue)
     }

@@ -47,8 +47,7 @@ function* matchingDays(pattern: CronPattern, localMs: number): Generator<number,
     for (let month = 0; month < 12; month++) {
       if (!pattern.month[month] || Date.UTC(year, month + 1) <= localMs) continue
       const kind = kindOfMonth(year, month)
-      const days = daysByMonthKind.get(kind) ?? daysOfMonth(pattern, year, month)
-      daysByMonthKind.set(kind, days)
+      const days = daysByMonthKind.getOrInsertComputed(kind, () => daysOfMonth(pattern, year, month))
       for (const day of days) if (Date.UTC(year, month, day + 1) > localMs) yield Date.UTC(year, month, day)
     }
   }

@@ -162,9 +162,7 @@ export class SessionService implements Duty, Service {
   }
 
   #localOf(id: string): LocalSession {
-    const session = this.#local.get(id) ?? new LocalSession(this.#core, this.#routing, id)
-    this.#local.set(id, session)
-    return session
+    return this.#local.getOrInsertComputed(id, () => new LocalSession(this.#core, this.#routing, id))
   }
 
   #ask(askedMs: number): void {

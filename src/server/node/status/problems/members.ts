@@ -80,8 +80,7 @@ export function missingMembers({ members, leader }: NodeStatus, machines?: Named
 
 /** Merges problems with the same name. Each result describes the first affected member, and names some others. */
 export function oneOfEachKind(problems: readonly FoundProblem[]): readonly FoundProblem[] {
-  return [...new Set(problems.map(({ name }) => name))].flatMap((kind) => {
-    const [first, ...rest] = problems.filter(({ name }) => name === kind)
+  return [...Map.groupBy(problems, ({ name }) => name).values()].flatMap(([first, ...rest]) => {
     if (first === undefined) return []
     const others = [
       ...new Set(rest.flatMap(({ member }) => (member === null || member === first.member ? [] : [member]))),
@@ -347,10 +346,10 @@ function valuesOf(
   members: readonly MemberStatus[],
   read: (report: MemberReport) => string | undefined,
 ): ReadonlyMap<string, readonly string[]> {
-  const values = new Map<string, readonly string[]>()
+  const values = new Map<string, string[]>()
   for (const { id, report } of members) {
     const value = report === null ? undefined : read(report)
-    if (value !== undefined) values.set(value, [...(values.get(value) ?? []), id])
+    if (value !== undefined) values.getOrInsert(value, []).push(id)
   }
   return values
 }
