@@ -128,17 +128,19 @@ test('the proxy passes on proposals, the barrier and the leader, and nothing els
 })
 
 /** Bundles a Worker with the built package, and returns the options that run it on loopback. */
-async function workerOf(contents: string) {
+async function workerOf(contents: string, variables: Record<string, string> = {}) {
   const stdin = { contents, resolveDir: project }
   const { outputFiles } = await build({ stdin, write: false, bundle: true, format: 'esm', external: ['node:*'] })
-  return {
-    // Otherwise Miniflare would download the data for `request.cf`.
-    cf: false,
-    host: '127.0.0.1',
-    modules: [{ type: 'ESModule', path: 'worker.mjs', contents: outputFiles[0]?.text }],
+  const texts = Object.entries(variables).map(([name, value]) => [name, { type: 'text', value }])
+  const config = {
+    name: 'worker',
     compatibilityDate: '2026-04-01',
     compatibilityFlags: ['nodejs_compat'],
+    manifest: { mainModule: 'worker.mjs', modules: { 'worker.mjs': { type: 'esm', contents: outputFiles[0]?.text } } },
+    env: { DB: { type: 'd1', id: 'DB' }, ...Object.fromEntries(texts) },
   }
+  // Without `cf: false`, Miniflare would download the data for `request.cf`.
+  return { cf: false, telemetry: { enabled: false }, host: '127.0.0.1', workers: [{ config }] }
 }
 
 async function startPlatform(t: TestContext, options: object) {
@@ -177,8 +179,8 @@ test('a Worker loads the hooks, and its client sends a password and notices a de
 
 test('the Worker passes check-hooks', { skip: noMiniflare }, async (t) => {
   const env = { APP_SECRET: `whsec_${'a'.repeat(32)}` }
-  const worker = await workerOf(await readFile('docs/examples/worker.mjs', 'utf8'))
-  const platform = await startPlatform(t, { ...worker, d1Databases: ['DB'], bindings: env })
+  const worker = await workerOf(await readFile('docs/examples/worker.mjs', 'utf8'), env)
+  const platform = await startPlatform(t, worker)
   const args = ['check-hooks', `${await platform.ready}raft/commands`, '--listener', '--allow-reset']
   const { stdout } = await run(process.execPath, [sidecarProgram, ...args], { env }).catch((failed) => failed)
   assert.match(stdout, /^\d+ ok, 0 failed, 0 skipped/m)
@@ -195,11 +197,10 @@ test('the Worker applies every order once and in order, through a killed leader 
   const { cluster, authority, urls } = await startBehindProxy(t, 3, settings)
   const inside = connect(t, { url: cluster.sidecars.map(({ apiUrl }) => apiUrl), token, onError: () => {} })
 
+  const source = await readFile('docs/examples/worker.mjs', 'utf8')
   const deployment = async (APP_SECRET: string) => ({
-    ...(await workerOf(await readFile('docs/examples/worker.mjs', 'utf8'))),
+    ...(await workerOf(source, { RAFT_SIDECAR_URL: urls.join(), API_TOKEN: token, APP_SECRET })),
     port,
-    d1Databases: ['DB'],
-    bindings: { RAFT_SIDECAR_URL: urls.join(), API_TOKEN: token, APP_SECRET },
   })
   // Miniflare hands this authority to workerd.
   process.env.NODE_EXTRA_CA_CERTS = authority
