@@ -197,11 +197,13 @@ find_node() {
   node=$package/runtime/node
   if [ -e "$node" ]; then
     as_service "$node" "$program" --version >/dev/null && return
+    case $("$node" --version 2>&1) in *libatomic.so*)
+      fail 'Cannot start Node.js without libatomic.so.1. Install the package libatomic1, or libatomic outside Debian and Ubuntu' ;;
+    esac
     fail "Services cannot run $node. Unpack the archive for this processor where every user can read it, such as in /opt"
   fi
-  # `engines` has the form ^A || >=B.
-  old_line_from=$(sed -n 's/.*"node": "^\([0-9.]*\) .*/\1/p' "$package/package.json")
-  later_lines_from=$(sed -n 's/.*"node": ".*>=\([0-9.]*\)".*/\1/p' "$package/package.json")
+  # `engines` has the form >=N.
+  wanted=$(sed -n 's/.*"node": ">=\([0-9.]*\)".*/\1/p' "$package/package.json")
   found=
   for candidate in "$(command -v node || true)" /usr/local/bin/node /usr/bin/node; do
     [ -x "$candidate" ] || continue
@@ -211,7 +213,6 @@ find_node() {
       found="$found; $node is where services cannot run it"
       continue
     fi
-    case $version in "v${old_line_from%%.*}".*) wanted=$old_line_from ;; *) wanted=$later_lines_from ;; esac
     if ! printf '%s\n' "$wanted" "${version#v}" | sort --check=quiet --version-sort; then
       found="$found; $node is ${version#v}"
     elif as_service "$node" "$program" --version >/dev/null; then
@@ -220,7 +221,7 @@ find_node() {
       fail "Services cannot read $package. Install the package where every user can read it: (umask 022; npm install --global --prefix /usr/local PACKAGE)"
     fi
   done
-  fail "Node.js $later_lines_from or later, or ${old_line_from%%.*} from $old_line_from on, is needed$found. Install the deb or the archive, which bring their own. See $package/docs/operate/installing.md"
+  fail "Node.js $wanted or later is needed$found. Install the deb or the archive, which bring their own. See $package/docs/operate/installing.md"
 }
 
 # An older systemd ignores LoadCredential=, so the node would get neither its secret nor its token.

@@ -1,6 +1,8 @@
 # One node, from a finished archive. source.Dockerfile needs no archive. After `npm run package`, build it with:
 #   docker build --file scripts/containers/Dockerfile --tag raft-sidecar dist/packages
 FROM debian:stable-slim
+# Node.js needs this library.
+RUN apt-get update && apt-get install --yes --no-install-recommends libatomic1 && rm -rf /var/lib/apt/lists/*
 
 # The directory may hold the archives of both processor types. Only Docker's legacy builder leaves this empty.
 ARG TARGETARCH

@@ -1,10 +1,10 @@
 # Builds the image of one node from a clone, or the packages with `--target packages`. See docs/operate/containers.md.
 # Before Docker 23, `docker build` needs DOCKER_BUILDKIT=1 in its environment.
 
-FROM node:24-slim AS runtime
+FROM node:26-slim AS runtime
 
 # The build runs on this computer's processor, also when --platform names another one.
-FROM --platform=$BUILDPLATFORM node:24-slim AS source
+FROM --platform=$BUILDPLATFORM node:26-slim AS source
 WORKDIR /source
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit
@@ -25,6 +25,8 @@ RUN SOURCE_DATE_EPOCH=$(date +%s) npm run package -- --node /runtime/bin/node --
 RUN mkdir /program && tar -xf dist/packages/*.tar.gz -C /program
 
 FROM debian:stable-slim
+# Node.js needs this library.
+RUN apt-get update && apt-get install --yes --no-install-recommends libatomic1 && rm -rf /var/lib/apt/lists/*
 COPY --from=program /program /opt/
 
 # The rest is the same as in Dockerfile.

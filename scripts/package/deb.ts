@@ -58,11 +58,13 @@ async function writeControlFiles(root: string, { runtime }: Release): Promise<vo
   // `du` would depend on the file system of the build.
   const sizes = (await run(['find', 'usr', '-type', 'f', '-printf', '%s\\n'], root)).trim().split('\n')
   const sizeKiB = sizes.reduce((sum, size) => sum + Math.ceil(Number(size) / 1024), 0)
+  // A minimal Debian lacks libatomic1. With Depends, `dpkg --install` would first replace a runtime that still works.
   const control = `Package: raft-sidecar
 Version: ${version}
 Architecture: ${runtime.architecture}
 Maintainer: ${await maintainer()}
 Installed-Size: ${sizeKiB}
+Pre-Depends: libatomic1
 Depends: libc6 (>= ${runtime.glibc}), libstdc++6
 Cluster-Version: ${newestVersion}
 Section: net

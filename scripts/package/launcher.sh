@@ -20,6 +20,11 @@ find_heap_flag() { # [ARGUMENT ...]
 # The first process of a container gets only the signals that it handles.
 trap 'exit 130' INT
 trap 'exit 143' TERM
+case $("$root/runtime/node" --version 2>&1) in *libatomic.so*)
+  echo 'raft-sidecar: Cannot start Node.js without libatomic.so.1. Install the package libatomic1, or libatomic outside Debian and Ubuntu.' >&2
+  exit 127
+  ;;
+esac
 # Only these commands load the whole store.
 case ${1:-} in run | verify | restore | recover | --agent) heap_flag=$(find_heap_flag "$@") ;; *) heap_flag= ;; esac
 # The C library would keep free memory for each thread of the node, 4 to 8 MiB in all.

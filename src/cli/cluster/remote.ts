@@ -231,9 +231,18 @@ printf '%s\\n' ${shellWord(this.#secrets.filterOptions(wanted))} "$report" | ${l
         `Its processor is ${architecture}, but ${basename(deb.path)} is for ${deb.architecture}. Name a \`package\` for ${architecture}.`,
       )
     await this.#upload(id, deb.path, deb.build)
-    await link.session.run(`dpkg-deb --extract "$uploads/${deb.build}" "$uploads/root"`)
+    const file = `"$uploads/${deb.build}"`
+    await link.session.run(`${libatomicCheck(file, deb.architecture)}\ndpkg-deb --extract ${file} "$uploads/root"`)
     return `"$uploads/root${debHome}"`
   }
+}
+
+/** Without that package, the agent would not start, and dpkg would refuse the deb. Release 0.12 does not need it. */
+function libatomicCheck(file: string, architecture: string): string {
+  const refusal =
+    'It lacks the package libatomic1, which Node.js needs. Run this there, and repeat the command: sudo apt-get update && sudo apt-get install libatomic1'
+  return `if dpkg-deb --field ${file} Pre-Depends | grep -qw libatomic1; then
+  dpkg-query --status libatomic1:${architecture} 2>/dev/null | grep -q '^Status: .* ok installed' || { echo ${shellWord(refusal)}; exit 1; }; fi`
 }
 
 /** Without this field, the previous release's agent would stop the node at once, and let the installer start it. */

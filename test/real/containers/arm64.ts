@@ -1,5 +1,5 @@
 // Three nodes on an arm64 that QEMU emulates. With a fitting runtime, they run from the deb. Otherwise they run from
-// the npm package on Debian's Node.js, which needs libraries that the deb may not need.
+// the npm package on conda-forge's Node.js, which needs libraries that the deb may not need.
 
 import assert from 'node:assert/strict'
 import { project, sidecarProgram } from '../../../scripts/build/compile.ts'
@@ -11,7 +11,7 @@ export async function checkArm64({ box }: ContainerOperator, runtime: string | u
   const home = runtime === undefined ? 'package' : 'usr/lib/raft-sidecar'
   // The default processor has pointer authentication, which QEMU emulates very slowly.
   const qemu = `qemu-aarch64-static -cpu neoverse-n1 -L ${root}`
-  const node = `${qemu} ${runtime === undefined ? `${root}/usr/bin/node` : `${home}/runtime/node`}`
+  const node = `${qemu} ${runtime === undefined ? `${root}/nodejs/bin/node` : `${home}/runtime/node`}`
   const cli = (number: number, words: string, program = `'${process.execPath}' '${sidecarProgram}'`) =>
     box.sh(`RAFT_SIDECAR_URL=http://127.0.0.1:500${number} ${program} ${words}`)
 

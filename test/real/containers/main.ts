@@ -8,6 +8,7 @@ import { readFileSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { licensedNode } from '../../tools/licensed-node.ts'
 import { checkArm64 } from './arm64.ts'
 import { checkBuilds, checkCompose } from './compose.ts'
 import { Box, ownCgroups } from './engines/box.ts'
@@ -20,7 +21,7 @@ process.env.PATH += ':/usr/sbin:/sbin'
 
 const { values, positionals } = parseArgs({
   options: {
-    node: { type: 'string', default: process.execPath },
+    node: { type: 'string' },
     'arm64-node': { type: 'string' },
     keep: { type: 'boolean' },
   },
@@ -64,7 +65,7 @@ async function runParts(): Promise<void> {
   const operator = new ContainerOperator(await newBox('operator'))
   await operator.clone()
   if (chosen.some((part) => part !== 'arm64'))
-    await stage('Docker starts', () => startDocker(operator.box, values.node))
+    await stage('Docker starts', async () => startDocker(operator.box, values.node ?? (await licensedNode(directory))))
   for (const [name, check] of Object.entries(parts)) if (chosen.includes(name)) await check(operator)
   if (positionals.length === 0) assert.deepEqual(operator.unused, [], 'the test runs every command of the page')
 }

@@ -9,6 +9,7 @@ import { cp, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
+import { licensedNode } from '../../tools/licensed-node.ts'
 import { loginShells } from './groups/hardened.ts'
 import { createImage, installTools } from './machines/image.ts'
 import { namespaces } from './machines/site.ts'
@@ -19,7 +20,7 @@ const run = promisify(execFile)
 const { values, positionals: words } = parseArgs({
   options: {
     debian: { type: 'string', default: '12' },
-    node: { type: 'string', default: process.execPath },
+    node: { type: 'string' },
     packages: { type: 'string' },
     list: { type: 'boolean' },
     site: { type: 'string' },
@@ -51,9 +52,12 @@ const image = await createImage(values.debian)
 const imageWithNode = chosen.includes('The npm package') ? await createImage(values.debian, 'nodejs') : image
 const imageWithShells = chosen.includes('Hardened machines') ? await createImage(values.debian, ...loginShells) : image
 const kinds = chosen.includes('The archive') ? 'deb,npm,archive' : 'deb,npm'
-if (values.packages === undefined) await run('npm', ['run', 'package', '--', '--node', values.node, '--only', kinds])
 const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-systemd-'))
 try {
+  if (values.packages === undefined) {
+    const node = values.node ?? (await licensedNode(directory))
+    await run('npm', ['run', 'package', '--', '--node', node, '--only', kinds])
+  }
   await cp(values.packages ?? 'dist/packages', directory, { recursive: true })
   const site = JSON.stringify({ image, imageWithNode, imageWithShells, directory })
   const program = [process.execPath, '--enable-source-maps', String(process.argv[1]), '--site', site, ...words]

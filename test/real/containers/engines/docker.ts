@@ -15,9 +15,10 @@ export async function startDocker(box: Box, node: string): Promise<void> {
   const [debian, layer] = [await debianRoot(), await nodeLayer(node)]
   await until('Docker to start', () => box.sh('docker info').catch(() => null))
   await box.sh(`tar -cf - -C ${debian} . | docker import --change 'ENV PATH=/usr/local/bin:/usr/bin' - debian:stable-slim
-    printf '%s\\n' 'FROM debian:stable-slim' 'COPY . /' | docker build --tag node:24-slim --file - ${layer}
+    base=('FROM debian:stable-slim' 'RUN apt-get install --yes libatomic1')
+    printf '%s\\n' "\${base[@]}" 'COPY . /' | docker build --tag node:26-slim --file - ${layer}
     mkdir context; cp ${layer}/usr/local/bin/node '${project}'/{dist/client.cjs,test/real/containers/application.cjs} context
-    build() { printf '%s\\n' 'FROM debian:stable-slim' 'USER 1000' "\${@:2}" | docker build --tag $1 --file - context; }
+    build() { printf '%s\\n' "\${base[@]}" 'USER 1000' "\${@:2}" | docker build --tag $1 --file - context; }
     build ${pauseImage} 'ENTRYPOINT ["sleep", "infinity"]'
     build ${applicationImage} 'COPY . /opt/' 'ENTRYPOINT ["/opt/node", "/opt/application.cjs"]'`)
   console.log(await box.sh('dockerd --version; docker compose version'))

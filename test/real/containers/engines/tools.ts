@@ -62,18 +62,20 @@ export async function fetchEngines() {
   }
 }
 
-/** The files of a stand-in for debian:stable-slim. That image has each of these packages. */
+/** The files of a stand-in for debian:stable-slim. That image has each of `packages`. */
 export function debianRoot(): Promise<string> {
   const packages = 'base-files base-passwd bash coreutils dash dpkg findutils grep gzip libstdc++6 mawk sed tar'
   return keptResultOf(
     'debian',
-    `${unpack('trixie', 'amd64', packages)}
+    `${unpack('trixie', 'amd64', `${packages} libatomic1`)}
+    install -D usr/lib/*/libatomic.so.1 var/cache/libatomic.so.1; rm usr/lib/*/libatomic.*
+    install '${project}/test/real/containers/engines/apt-get.sh' usr/bin/apt-get
     for name in passwd group; do cp usr/share/base-passwd/$name.master etc/$name; done
     ln -s mawk usr/bin/awk; mkdir -p opt usr/local/bin`,
   )
 }
 
-/** What a stand-in for node:24-slim adds to Debian. A filled cache takes the place of npm's registry. */
+/** What a stand-in for node:26-slim adds to Debian. A filled cache takes the place of npm's registry. */
 export async function nodeLayer(node: string): Promise<string> {
   const { program, licence, version } = await inspectRuntime(node)
   return await keptResultOf(
@@ -87,7 +89,13 @@ export async function nodeLayer(node: string): Promise<string> {
   )
 }
 
-/** Debian's Node.js for arm64, with its libraries. */
+/** The libraries for arm64 that the deb needs, and conda-forge's Node.js in the folder `nodejs`. */
 export function arm64Root(): Promise<string> {
-  return keptResultOf('arm64', `${unpack('trixie', 'arm64', 'nodejs')}; ln -sfn usr/lib lib`)
+  return keptResultOf(
+    'arm64',
+    `${unpack('trixie', 'arm64', 'libatomic1 libstdc++6')}; ln -sfn usr/lib lib
+    HOME=$PWD CONDA_OVERRIDE_GLIBC=2.28 micromamba create -qy --root-prefix "$PWD/cache" --prefix "$PWD/nodejs" \\
+      --platform linux-aarch64 --override-channels -c conda-forge nodejs=26
+    rm -r cache`,
+  )
 }

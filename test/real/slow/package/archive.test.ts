@@ -13,11 +13,15 @@ import { until } from '../../../../scripts/harness/until.ts'
 import { writeArchive } from '../../../../scripts/package/archive.ts'
 import { inspectRuntime } from '../../../../scripts/package/runtime.ts'
 import { createClient, type Status } from '../../../../src/js/client/client.ts'
+import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
+import { licensedNode } from '../../../tools/licensed-node.ts'
 
 const run = promisify(execFile)
 
 test('three nodes run from the archive with an empty PATH, and survive the loss of its files', async (t) => {
-  const runtime = await inspectRuntime(process.execPath).catch((error: Error) => t.skip(error.message))
+  const runtime = await licensedNode(await temporaryDirectory(t))
+    .then(inspectRuntime)
+    .catch((error: Error) => t.skip(error.message))
   if (runtime === undefined) return
   const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar archive-'))
   const nodes: ChildProcess[] = []

@@ -236,7 +236,7 @@ test('a listener compiles and runs without anything of Node.js, with `import` an
     listener(new Request('http://localhost', { method: 'POST', body: '{"after":0,"commands":[]}' }))
       .then(async (response) => console.log(response.status, await response.text()))`
   for (const name of ['web.mts', 'web.cts']) await writeFile(join(directory, name), program)
-  const options = ['--strict', '--target', 'es2023', '--module', 'nodenext', '--lib', 'es2023,dom', '--types', '']
+  const options = ['--strict', '--target', 'esnext', '--module', 'nodenext', '--lib', 'esnext,dom', '--types', '']
   await run(process.execPath, [compiler, ...options, 'web.mts', 'web.cts'], { cwd: directory })
   for (const name of ['web.mjs', 'web.cjs'])
     assert.equal(await application(name, {}), '409 {"position":7,"positionTimestamp":null}\n')
@@ -312,7 +312,7 @@ test('applications compile against the types of the installed client', async () 
 
 async function compile(module: string, ...others: readonly string[]): Promise<void> {
   const types = ['--types', 'node', '--typeRoots', join(project, 'node_modules/@types')]
-  const options = ['--strict', '--target', 'es2023', ...types, '--module', ...module.split(' ')]
+  const options = ['--strict', '--target', 'esnext', ...types, '--module', ...module.split(' ')]
   await run(process.execPath, [compiler, ...options, ...others], { cwd: directory })
 }
 

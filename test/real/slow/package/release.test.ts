@@ -41,19 +41,18 @@ describe('the files of a release', { skip: missing !== undefined && `needs ${mis
     const refuses = (path: string, reason: RegExp) => assert.rejects(inspectRuntime(path), reason)
     await refuses(join(directory, 'nothing'), /there is no such file/)
     await refuses('/bin/true', /it is not Node.js/)
-    await refuses(await fakeNode('old', '20.18.0'), /is Node.js 20.18.0, and raft-sidecar needs 20.18.1/)
-    await refuses(await fakeNode('between', '22.5.1'), /is Node.js 22.5.1, and raft-sidecar needs 22.6/)
-    await sh(`printf '\\317\\372\\355\\376 node.js/v24.0.0 for macOS' >mac; head -c 2000 old/bin/node >cut; : >empty`)
+    await refuses(await fakeNode('old', '25.9.0'), /is Node.js 25.9.0, and raft-sidecar needs 26 or later/)
+    await sh(`printf '\\317\\372\\355\\376 node.js/v26.0.0 for macOS' >mac; head -c 2000 old/bin/node >cut; : >empty`)
     for (const name of ['mac', 'cut', 'empty']) await refuses(join(directory, name), /it is not a program for Linux/)
-    await refuses(await fakeNode('static', '24.0.0', '-static'), /it does not use glibc/)
-    await refuses(await fakeNode('needy', '26.0.0', '-Wl,--no-as-needed -latomic'), /needs libatomic.so.1, and/)
-    const bare = await fakeNode('bare', '24.0.0')
+    await refuses(await fakeNode('static', '26.0.0', '-static'), /it does not use glibc/)
+    await refuses(await fakeNode('needy', '26.0.0', '-Wl,--no-as-needed -lresolv'), /needs libresolv.so.2, and/)
+    const bare = await fakeNode('bare', '26.0.0')
     await sh('rm bare/LICENSE')
     await refuses(bare, /its licence is not at .*bare\/LICENSE/)
   })
 
   it('two builds give the same bytes, whatever the umask is', async () => {
-    const runtime = await inspectRuntime(await fakeNode('good', '24.1.0'))
+    const runtime = await inspectRuntime(await fakeNode('good', '26.1.0', '-Wl,--no-as-needed -latomic'))
     for (const [name, umask] of Object.entries({ first: 0o022, second: 0o077 })) {
       await mkdir(join(directory, name))
       const release = { runtime, directory: join(directory, name), timeS: 1_800_000_000, gzipLevel: 1 }
@@ -85,8 +84,9 @@ describe('the files of a release', { skip: missing !== undefined && `needs ${mis
     assert.equal(await sh('ls second'), '')
   })
 
-  it('the deb needs only libc and libstdc++, and has no script that could restart a node at an upgrade', async () => {
+  it('the deb needs only three libraries, and has no script that could restart a node at an upgrade', async () => {
     assert.match(await sh('dpkg-deb --field first/*.deb Depends'), /^libc6 \(>= 2\.\d+\), libstdc\+\+6$/)
+    assert.equal(await sh('dpkg-deb --field first/*.deb Pre-Depends'), 'libatomic1')
     await sh('dpkg-deb --raw-extract first/*.deb deb')
     assert.equal(
       await sh('echo deb/* deb/DEBIAN/*'),
@@ -112,7 +112,7 @@ describe('the files of a release', { skip: missing !== undefined && `needs ${mis
     const { components, dependencies } = await read(join(directory, 'deb/usr/lib/raft-sidecar'))
     assert.deepEqual(components.slice(0, -1), (await read('.')).components)
     const { purl, cpe, hashes } = components.at(-1) ?? assert.fail()
-    assert.deepEqual([purl, cpe], ['pkg:generic/node@24.1.0', 'cpe:2.3:a:nodejs:node.js:24.1.0:*:*:*:*:*:*:*'])
+    assert.deepEqual([purl, cpe], ['pkg:generic/node@26.1.0', 'cpe:2.3:a:nodejs:node.js:26.1.0:*:*:*:*:*:*:*'])
     assert.equal(`${hashes?.[0].content}  -`, await sh('sha256sum <deb/usr/lib/raft-sidecar/runtime/node'))
     assert.equal(dependencies[0].dependsOn.at(-1), purl)
   })

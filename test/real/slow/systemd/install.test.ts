@@ -174,13 +174,9 @@ it('the installer takes only a Node.js that `engines` accepts', onLinux, () => {
   const variables = { package: join(script, '../..'), program: 'main.js', node: '' }
   const find = (printed: string) =>
     withFunctions(['fail', 'find_node'], 'as_service() { echo "$printed"; }; find_node', { ...variables, printed })
-  for (const release of ['20.18.1', '20.20.2', '22.6.0', '22.10.0', '24.3.0'])
-    assert.equal(find(`v${release}`).status, 0, release)
-  for (const release of ['18.20.4', '20.18.0', '21.7.3', '22.5.1'])
-    assert.match(
-      find(`v${release}`).stderr,
-      new RegExp(`22.6 or later, or 20 from 20.18.1 on, is needed; \\S+ is ${release}`),
-    )
+  for (const release of ['26.0.0', '26.15.1', '100.0.0']) assert.equal(find(`v${release}`).status, 0, release)
+  for (const release of ['8.17.0', '20.18.1', '25.9.0'])
+    assert.match(find(`v${release}`).stderr, new RegExp(`Node.js 26 or later is needed; \\S+ is ${release}`))
 })
 
 it('an installation and an upgrade stop before their first change when systemd is older than 247', onLinux, () => {

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { previousRelease } from '../../../../scripts/release/list.ts'
 import { checkClosed, checkOpen } from '../machines/access.ts'
+import { installLibatomic, removeLibatomic } from '../machines/image.ts'
 import { deb, debOf, npmPackage, npmPackageOf } from '../machines/releases.ts'
 import { commandsOf } from '../manual.ts'
 import type { World } from '../world.ts'
@@ -30,6 +31,13 @@ export async function adoptWithTokens(world: World): Promise<void> {
     await world.unchanged(() => world.follow('Adopt an existing cluster'))
     assert.deepEqual(await havePrevious(), [true, true, true], 'observing a machine installs nothing')
   })
+  await world.smoothStep('A machine without libatomic1 keeps the previous release, and no node stops', async () => {
+    // Unlike the published deb, the one of this test has Node.js 26. So the library stays, without its package.
+    await n3.sh(`cp /usr/lib/*/libatomic.so.1 /usr/lib && ${removeLibatomic}`)
+    await world.refuses('apply', /Cannot look at n3 .* lacks the package libatomic1/)
+    await assert.rejects(world.installDeb([n3]), { stderr: /pre-depends on libatomic1/ })
+    assert.deepEqual(await havePrevious(), [true, true, true])
+  })
   await world.smoothStep('Upgrade all machines but one', async () => {
     world.entryOf(n3).package = previousDeb
     await world.follow('Upgrade')
@@ -43,6 +51,7 @@ export async function adoptWithTokens(world: World): Promise<void> {
     assert.notEqual((await world.pids())[0], pid)
   })
   await world.smoothStep('Upgrade all', async () => {
+    await n3.sh(installLibatomic)
     for (const machine of [n1, n3]) delete world.entryOf(machine).package
     await upgrade(world, before)
     assert.deepEqual(await havePrevious(), [false, false, false])

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { totalmem } from 'node:os'
 import { version } from '../../../../src/common/package.ts'
+import { installLibatomic, removeLibatomic } from '../machines/image.ts'
 import type { Machine } from '../machines/machine.ts'
 import { archive, deb, npmPackage } from '../machines/releases.ts'
 import { commandsOf } from '../manual.ts'
@@ -33,6 +34,10 @@ export async function checkArchive(world: World): Promise<void> {
   await n1.receive(world.pathOf(archive))
   const unpack = `cd && set -e\n${commandsOf('The archive')}`
   await n1.sh(unpack)
+  await n1.sh(removeLibatomic)
+  for (const command of ['raft-sidecar secret', 'raft-sidecar-install orders MEMBERS=host-1=host-1:4000'])
+    await assert.rejects(n1.sh(command), { stderr: /^.* without libatomic\.so\.1\. Install the package .*\n$/ })
+  await n1.sh(`test ! -e /etc/raft-sidecar && ${installLibatomic}`)
   await n1.sh('raft-sidecar secret | raft-sidecar-install orders PEER_SECRET_FILE=- MEMBERS=host-1=host-1:4000')
   await n1.sh('raft-sidecar status --wait && raft-sidecar set greeting hello')
 
@@ -63,8 +68,8 @@ export async function checkNpm(world: World): Promise<void> {
   await n6.boot()
   await n6.receive(world.pathOf(npmPackage), world.pathOf(deb))
   await n6.sh('ln -sf /opt/npm/bin/npm-cli.js /usr/local/bin/npm')
-  // The Node.js of Debian 12 is too old.
-  if ((await n6.sh('node --version')).startsWith('v18.')) await assert.rejects(n6.sh(install), /Unsupported engine/)
+  // The Node.js of Debian 12 and 13 is too old. That of Debian 11 cannot even run npm.
+  if (/^v(18|20)\./.test(await n6.sh('node --version'))) await assert.rejects(n6.sh(install), /Unsupported engine/)
   await addNpm(n6, '/usr/local')
   await n6.sh(install)
   await runAnsibleTask(world)

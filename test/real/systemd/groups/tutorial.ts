@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { project } from '../../../../scripts/build/compile.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { assertAsShown } from '../../../tools/cluster/shown-output.ts'
+import { installLibatomic, removeLibatomic } from '../machines/image.ts'
 import type { Machine } from '../machines/machine.ts'
 import { deb, npmPackage } from '../machines/releases.ts'
 import { sshdSettings } from '../machines/site.ts'
@@ -50,6 +51,13 @@ export async function beginTutorial(world: World): Promise<Tutorial> {
 export async function followTutorial(world: World): Promise<void> {
   const [n1, n2, n3, backupHost] = world.machines
   const { type, follow } = await beginTutorial(world)
+  await world.step('A machine without libatomic1 is named, before any machine changes', async () => {
+    await n2.sh(removeLibatomic)
+    const stderr = /^[^\n]*Cannot look at n2 .* lacks the package libatomic1.* apt-get install libatomic1\n$/
+    await assert.rejects(type(commandsOf('Start the cluster')), { stderr })
+    await world.each('test ! -e /usr/lib/raft-sidecar && test ! -e /etc/raft-sidecar')
+    await n2.sh(installLibatomic)
+  })
   await world.step('Start the cluster', () => type(commandsOf('Start the cluster')))
   await world.step('Deploy the application', async () => {
     await follow('Deploy the application')

@@ -22,8 +22,13 @@ const tools = {
   'ssh-keygen': 'openssh-client',
 }
 
+/** The tutorial asks for libatomic1. */
 const usualPackages =
-  'systemd,systemd-sysv,curl,dbus,iproute2,openssh-server,openssh-client,openssl,rsync,sudo,age,rclone'
+  'systemd,systemd-sysv,curl,dbus,iproute2,libatomic1,openssh-server,openssh-client,openssl,rsync,sudo,age,rclone'
+
+export const removeLibatomic = 'dpkg --purge libatomic1'
+/** The machines have no network, but debootstrap has left its downloads. */
+export const installLibatomic = 'dpkg --install /var/cache/apt/archives/libatomic1_*.deb'
 
 /** They have systemd 247, 252 and 257. */
 const codeNames: Readonly<Record<string, string>> = { 11: 'bullseye', 12: 'bookworm', 13: 'trixie' }

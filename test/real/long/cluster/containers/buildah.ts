@@ -76,9 +76,11 @@ export class Buildah {
 
   async #createBase(): Promise<void> {
     const root = join(this.#directory, 'base')
-    const programs = ['/bin/sh', '/bin/ln', '/bin/readlink', '/bin/sleep', '/usr/bin/install']
+    const programs = ['/bin/sh', '/bin/ln', '/bin/readlink', '/bin/rm', '/bin/sleep', '/usr/bin/install']
     const libraries = (await run('ldd', [...programs, process.execPath])).stdout.match(/\/\S+(?= \(0x)/g) ?? []
-    for (const path of new Set([...programs, ...libraries])) await cp(path, join(root, path), { dereference: true })
+    for (const path of new Set([...programs, ...libraries]))
+      await cp(path, join(root, path.replace(/.*(?=\/libatomic)/, '/var/cache')), { dereference: true })
+    await cp(join(project, 'test/real/containers/engines/apt-get.sh'), join(root, 'usr/bin/apt-get'))
     await mkdir(join(root, 'usr/local/bin'), { recursive: true })
     await this.#buildah('from', '--name=base', 'scratch')
     await this.#buildah('copy', '--chmod=755', 'base', root, '/')

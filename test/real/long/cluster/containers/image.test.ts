@@ -12,6 +12,8 @@ import { until } from '../../../../../scripts/harness/until.ts'
 import { writeArchive } from '../../../../../scripts/package/archive.ts'
 import { inspectRuntime } from '../../../../../scripts/package/runtime.ts'
 import { reserveName } from '../../../../../src/server/storage/disk/space.ts'
+import { temporaryDirectory } from '../../../../tools/apps/temporary-directory.ts'
+import { licensedNode } from '../../../../tools/licensed-node.ts'
 import { Buildah, type Settings, whyNoBuildah } from './buildah.ts'
 
 process.env.PATH += ':/usr/sbin:/sbin'
@@ -48,13 +50,16 @@ const hasIPv6 = existsSync('/proc/sys/net/ipv6')
 
 test('both Dockerfiles make the same image from the unpacked archive', () => {
   const [fromArchive, fromSource] = ['Dockerfile', 'source.Dockerfile'].map(
-    (name) => /^RUN ln -s.*/ms.exec(readFileSync(join(project, 'scripts/containers', name), 'utf8'))?.[0] ?? name,
+    (name) =>
+      readFileSync(join(project, 'scripts/containers', name), 'utf8').match(/^RUN (apt-get.*?$|ln -s.*)/gms) ?? name,
   )
-  assert.equal(fromSource, fromArchive)
+  assert.deepEqual(fromSource, fromArchive)
 })
 
 test('the image that Buildah builds from the Dockerfile runs a node', { skip: whyNoBuildah() }, async (t) => {
-  const runtime = await inspectRuntime(process.execPath).catch((error: Error) => t.skip(error.message))
+  const runtime = await licensedNode(await temporaryDirectory(t))
+    .then(inspectRuntime)
+    .catch((error: Error) => t.skip(error.message))
   if (runtime === undefined) return
   const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-image-'))
   const buildah = new Buildah(directory)
