@@ -219,7 +219,13 @@ test('a trace continues from the add to each attempt, to children and to follow-
     'undefined > request: ok',
   ])
   assert.equal(new Set(ended.map(({ traceId }) => traceId)).size, 1)
-  assert.deepEqual(Object.keys((await orders.get('a'))?.meta ?? {}), ['own', 'traceparent', 'kids#parts', 'kids!parts'])
+  assert.deepEqual(Object.keys((await orders.get('a'))?.meta ?? {}), [
+    'own',
+    'traceparent',
+    'path!',
+    'kids#parts',
+    'kids!parts',
+  ])
 })
 
 test('a job without a trace begins its own, and the span of a failed attempt has the type of the error', async (t) => {

@@ -41,6 +41,8 @@ class Https(Case):
         from_node, to_node = await asyncio.open_connection("127.0.0.1", int(node().url.rpartition(":")[2]))
         self.writers.append(writer)
         await asyncio.gather(copy(reader, to_node), copy(from_node, writer))
+        # Otherwise asyncio may report a reset of either connection as an exception that was never retrieved.
+        await asyncio.gather(writer.wait_closed(), to_node.wait_closed(), return_exceptions=True)
 
     def test_calls_share_a_connection_and_a_worker_outlasts_the_end_of_all_connections(self):
         large = "ä" * 100_000
