@@ -111,7 +111,10 @@ export class RestoredState implements AsyncIterable<Uint8Array> {
   }
 
   async bytes(): Promise<Buffer> {
-    return Buffer.concat(await Array.fromAsync(this))
+    // On Node.js 26.15, `Array.fromAsync` loops indefinitely if both `next` and `return` reject, as for a cut snapshot.
+    const parts: Uint8Array[] = []
+    for await (const part of this) parts.push(part)
+    return Buffer.concat(parts)
   }
 
   async text(): Promise<string> {
