@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { totalmem } from 'node:os'
+import { floorRelease, isTooOld } from '../../../../src/cli/cluster/floor.ts'
 import { version } from '../../../../src/common/package.ts'
 import { installLibatomic, removeLibatomic } from '../machines/image.ts'
 import type { Machine } from '../machines/machine.ts'
@@ -12,10 +13,13 @@ import { runAnsibleTask } from './installer.ts'
 
 /** Makes NAME.deb, which differs from the installed deb in its version, its dashboard, and the names of its bundles. */
 export function relabelDeb(name: string, release: string): string {
+  // Otherwise the command line of an older release would refuse the status of its own node.
+  const floor = isTooOld(release) ? release : floorRelease
   return `dpkg-deb --raw-extract ${deb} ${name} &&
   sed -i 's/^Version: .*/Version: ${release}/' ${name}/DEBIAN/control &&
   (cd ${name}/usr/lib/raft-sidecar && sed -i 's/"version": ".*"/"version": "${release}"/' package.json &&
     echo '<!-- ${name} -->' >>dist/dashboard.html && cd dist &&
+    sed -i 's/^var floorRelease = .*/var floorRelease = "${floor}";/' *.js &&
     sed -i -E 's#"\\./([a-z-]+-[A-Z0-9]{8}\\.js)"#"./${name}-\\1"#g' *.js &&
     for file in *-*.js; do mv $file ${name}-$file; done) &&
   (cd ${name} && find usr -type f -exec md5sum {} + >DEBIAN/md5sums) &&
