@@ -206,7 +206,7 @@ class Run {
 
 test('the application applies its commands once and in order under any interleaving of events', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(action, { minLength: 1, maxLength: 40 }), fc.boolean(), async (actions, asynchronous) => {
+    fc.property(fc.array(action, { minLength: 1, maxLength: 40 }), fc.boolean(), async (actions, asynchronous) => {
       const run = new Run(asynchronous)
       for (const step of actions) await run.perform(step)
       run.application.failures.length = 0

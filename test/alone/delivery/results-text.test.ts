@@ -27,9 +27,9 @@ for (const [json, texts] of tables) {
   })
 }
 
-test('every result keeps its text, whatever the answer contains', () => {
+test('every result keeps its text, whatever the answer contains', async () => {
   const answer = fc.record({ before: fc.jsonValue(), results: fc.array(fc.jsonValue()), after: fc.jsonValue() })
-  fc.assert(
+  await fc.assert(
     fc.property(answer, fc.constantFrom(undefined, 1, '\t'), (value, indent) => {
       const texts = textsOfResults(JSON.stringify(value, null, indent))
       assert.deepEqual(

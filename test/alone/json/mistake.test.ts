@@ -39,10 +39,10 @@ for (const [what, text, mistake] of cases) {
   })
 }
 
-test('a mistake is found exactly in the texts that JSON.parse refuses', () => {
+test('a mistake is found exactly in the texts that JSON.parse refuses', async () => {
   const anyJson = fc.json({ maxDepth: 4 })
   const damaged = fc.tuple(anyJson, fc.nat(), fc.constantFrom('', ',', '"', '}', ']', ':', '0', '-', 'e', '\\', '\n'))
-  fc.assert(
+  await fc.assert(
     fc.property(damaged, ([text, place, inserted]) => {
       const at = place % (text.length + 1)
       const changed = text.slice(0, at) + inserted + text.slice(inserted === '' ? at + 1 : at)

@@ -10,13 +10,12 @@ import { plain } from './message-fixture.ts'
 
 const [, , path] = process.argv
 assert(path, 'Name the file to write')
-const lines = Object.values(messages).flatMap((arbitrary) =>
-  fc.sample(arbitrary, { seed: 1, numRuns: 3 }).map((message) => {
+const lines: string[] = []
+for (const arbitrary of Object.values(messages))
+  for (const message of await fc.sample(arbitrary, { seed: 1, numRuns: 3 })) {
     const { header, body } = encodeMessage(message)
-    const fixture = { header: base64([header]), body: base64(body), message: plain(message) }
-    return `${JSON.stringify(fixture)}\n`
-  }),
-)
+    lines.push(`${JSON.stringify({ header: base64([header]), body: base64(body), message: plain(message) })}\n`)
+  }
 await writeFile(path, lines.join(''))
 
 function base64(parts: readonly Uint8Array[]): string {

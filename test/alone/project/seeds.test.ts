@@ -34,3 +34,10 @@ test('no test draws random numbers without the seed of the tests', () => {
     `Unseeded randomness in ${found.join(', ')}. Use new Random(testSeed), or fc from test/tools/fast-check.ts.`,
   )
 })
+
+test('every property of fast-check is awaited, so that its test fails with it', () => {
+  const found = readdirSync('test', { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.ts'))
+    .filter((name) => /(?<!await |return )\bfc\.assert\(/.test(readFileSync(`test/${name}`, 'utf8')))
+  assert.deepEqual(found, [])
+})

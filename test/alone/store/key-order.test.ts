@@ -18,7 +18,7 @@ const key = fc
 
 test('keys that are added and removed at random are listed in order, after any key and with any prefix', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.uniqueArray(key, { maxLength: 60 }),
       fc.array(key, { maxLength: 200 }),
       fc.array(fc.tuple(fc.option(key), fc.constantFrom('', 'a', 'ab', 'é', 'ﬀ', '𐀀a', 'none')), { maxLength: 20 }),

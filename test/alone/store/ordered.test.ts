@@ -23,7 +23,7 @@ test('the set stays sorted while its first values leave and others arrive before
   }
 })
 
-test('the set behaves like a sorted array', () => {
+test('the set behaves like a sorted array', async () => {
   const range = fc.record({
     adds: fc.boolean(),
     start: fc.nat(1500),
@@ -48,7 +48,7 @@ test('the set behaves like a sorted array', () => {
       assert.deepEqual([...ordered.before(start)], sorted.filter((value) => value < start).reverse())
     }
   })
-  fc.assert(property, { numRuns: 40 })
+  await fc.assert(property, { numRuns: 40 })
 })
 
 test('a set finds its first value that a part of it lacks, wherever their chunks end', () => {

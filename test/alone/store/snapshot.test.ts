@@ -48,7 +48,7 @@ function applyAll(store: Store, entries: readonly Fields[]): unknown[] {
 
 test('a store that is restored from a snapshot equals the original, and returns the same results afterwards', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(written, { maxLength: 30 }),
       fc.array(written, { maxLength: 10 }),
       fc.integer({ min: 1, max: 200 }),

@@ -176,7 +176,7 @@ describe('for random payloads', () => {
 
   test('two stores compute equal results and states without throwing', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(payload, { maxLength: 40 }), async (payloads) => {
+      fc.property(fc.array(payload, { maxLength: 40 }), async (payloads) => {
         const [one, other] = [newStore(), newStore()]
         assert.deepEqual(change(one, ...payloads), change(other, ...payloads))
         assert.equal(await textOf(one), await textOf(other))

@@ -49,7 +49,7 @@ function assertAgrees(text: string): void {
   assert.equal(read(text), expected)
 }
 
-test('the reader accepts the same texts as JSON.parse, and finds the same values', () => {
+test('the reader accepts the same texts as JSON.parse, and finds the same values', async () => {
   const property = fc.property(
     json,
     fc.nat(),
@@ -61,7 +61,7 @@ test('the reader accepts the same texts as JSON.parse, and finds the same values
       assertAgrees(characters.toSpliced(at % characters.length, removed, added).join(''))
     },
   )
-  fc.assert(property, { numRuns: 500 })
+  await fc.assert(property, { numRuns: 500 })
 })
 
 test('the reader refuses other encodings and deep nesting', () => {

@@ -14,8 +14,8 @@ test('a duration may have several parts, and is never guessed', () => {
     assert.throws(() => durationOf('ttl', text), /`ttl` is .*: give/, text)
 })
 
-test('every duration is read as it was written', () => {
-  fc.assert(
+test('every duration is read as it was written', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: limits.durationMs }), (ms) => durationOf('ttl', exactDuration(ms)) === ms),
   )
 })

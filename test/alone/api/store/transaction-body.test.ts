@@ -65,7 +65,7 @@ test('a value keeps its digits, and may nest as deep as the limit', () => {
   assert.equal(add(nested(maxJsonDepth + 1)), 'invalid-command')
 })
 
-test('the reader agrees with JSON.parse after any byte has changed', () => {
+test('the reader agrees with JSON.parse after any byte has changed', async () => {
   const short = fc.constantFrom(...lines.filter(({ length }) => length < 100))
   const byte = fc.oneof(fc.nat(255), fc.constantFrom(...Buffer.from('"\\,:{}[] 0')))
   const property = fc.property(short, fc.nat(), byte, (line, at, byte) => {
@@ -73,7 +73,7 @@ test('the reader agrees with JSON.parse after any byte has changed', () => {
     changed[at % line.length] = byte
     assertAgrees(changed)
   })
-  fc.assert(property, { numRuns: 3000 })
+  await fc.assert(property, { numRuns: 3000 })
 })
 
 test('a value that is not UTF-8 is refused', () => {

@@ -36,8 +36,8 @@ test('the check agrees with JSON.parse when any byte of a text is replaced, remo
   }
 })
 
-test('the check agrees with JSON.parse on generated texts, and on parts of them', () => {
-  fc.assert(
+test('the check agrees with JSON.parse on generated texts, and on parts of them', async () => {
+  await fc.assert(
     fc.property(fc.json({ maxDepth: 5, stringUnit: 'binary' }), fc.nat(), fc.nat(), (json, one, other) => {
       const bytes = Buffer.from(json)
       assertAgrees(bytes)

@@ -113,7 +113,7 @@ describe('a command', () => {
     assert.notEqual(later.call('draw', 1).value[0], drawn[0])
   })
 
-  it('from another program changes nothing and stops nothing, whatever it holds', () => {
+  it('from another program changes nothing and stops nothing, whatever it holds', async () => {
     const log = new Log(machine)
     log.call('mail', { data: 1 })
     const before = log.snapshot
@@ -128,7 +128,7 @@ describe('a command', () => {
       queue: field,
       mark: field,
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.jsonValue(), fc.record(fields)), (command) => {
         assert.equal(log.apply(command).value, undefined)
         assert.equal(log.snapshot, before)
@@ -272,7 +272,7 @@ describe('an outbox', () => {
     assert.deepEqual([log.jobs('mails').length, log.jobs('large').length], [100_000, 256])
   })
 
-  it('takes only jobs that the sidecar takes, because any other would block it', () => {
+  it('takes only jobs that the sidecar takes, because any other would block it', async () => {
     const odd = fc.constantFrom(
       '',
       '.',
@@ -298,7 +298,7 @@ describe('an outbox', () => {
     const names = 'id name group unique priority attempts delay at minBackoff maxBackoff maxRun keep meta'.split(' ')
     const options = fc.dictionary(fc.constantFrom(...names), value, { maxKeys: 2 })
     let taken = 0
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(fc.constant('mails'), fc.constant('a.b'), value),
         fc.jsonValue(),

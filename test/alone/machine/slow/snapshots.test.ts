@@ -12,7 +12,7 @@ import { Log } from '../log.ts'
 
 const textOf = (state: object) => [...writeState(state, 'Cannot write')].join('')
 
-it('any state of the allowed kinds comes back equal, in the same order, and with the same text', () => {
+it('any state of the allowed kinds comes back equal, in the same order, and with the same text', async () => {
   const key = fc.oneof(fc.string(), fc.constantFrom('$map', '$$', '$', '__proto__', 'constructor', '7', 'toJSON'))
   const bytes = fc.uint8Array({ maxLength: 5 })
   const leaves = [key, fc.double(), fc.bigInt(), fc.constantFrom(null, undefined, true, '\uD800\n')]
@@ -29,7 +29,7 @@ it('any state of the allowed kinds comes back equal, in the same order, and with
       fc.array(fc.tuple(tie('value'), tie('value')), { maxLength: 3 }).map((entries) => new Map(entries)),
     ),
   }))
-  fc.assert(
+  await fc.assert(
     fc.property(value, (each) => {
       const text = textOf({ each })
       assert.deepEqual(readState(text), { each })

@@ -39,12 +39,12 @@ describe('frames', () => {
     assert.deepEqual(parse([...bytes].map((byte) => Uint8Array.of(byte))), expected(frames()))
   })
 
-  test('frames from the write buffer are parsed correctly however the input is split', () => {
+  test('frames from the write buffer are parsed correctly however the input is split', async () => {
     const anyBytes = fc.uint8Array({ maxLength: 40 })
     const anyFrame = fc
       .tuple(fc.uint8Array({ minLength: 1, maxLength: 40 }), fc.array(anyBytes, { maxLength: 4 }))
       .map(([header, body]) => frame(header, body))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyFrame, { maxLength: 8 }), fc.array(fc.nat(60), { minLength: 1 }), (list, cuts) => {
         const buffer = new WriteBuffer()
         for (const one of list) buffer.add(one)

@@ -177,8 +177,8 @@ test('attributes may fill the rest of a record', () => {
   })
 })
 
-test('entries are decoded from concatenated records as they were encoded', () => {
-  fc.assert(
+test('entries are decoded from concatenated records as they were encoded', async () => {
+  await fc.assert(
     fc.property(fc.array(anyFields, { maxLength: 20 }), (list) => {
       const entries = list.map(encodeEntry)
       const bytes = Buffer.concat(entries.map((entry) => entry.record))

@@ -8,7 +8,7 @@ import { fc } from '../../../tools/fast-check.ts'
 
 const ids = ['5-1', '6-1', '6-01', '1', '5-2', '5-1025', '5-1048577', '5-1000000001', 'a', 'b', '5-0']
 
-test('the index behaves like a map', () => {
+test('the index behaves like a map', async () => {
   const step = fc.record({ id: fc.constantFrom(...ids), isNamed: fc.boolean(), deletes: fc.boolean() })
   const property = fc.property(fc.array(step, { minLength: 40 }), (steps) => {
     const index = new JobIndex()
@@ -23,5 +23,5 @@ test('the index behaves like a map', () => {
       for (const each of ids) assert.equal(index.get(each), model.get(each) ?? undefined, each)
     }
   })
-  fc.assert(property)
+  await fc.assert(property)
 })

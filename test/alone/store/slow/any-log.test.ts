@@ -19,7 +19,7 @@ const seeds = fc.array(fc.noShrink(fc.noBias(fc.nat())), { maxLength: 150, size:
 
 /** Checks a store after some entries. `later` has the randomness for further ones. */
 function forAnyLog(check: (kit: DrivenStore, later: readonly Random[]) => Promise<void>): Promise<void> {
-  const property = fc.asyncProperty(versions, seeds, seeds, (version, before, after) => {
+  const property = fc.property(versions, seeds, seeds, (version, before, after) => {
     const kit = new DrivenStore('s0')
     kit.run({ op: 'version', version })
     for (const seed of before) kit.runAny(new Random(seed))

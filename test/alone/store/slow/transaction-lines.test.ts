@@ -87,7 +87,7 @@ test('the data of any transaction has no escapes from cluster version 9 on', () 
   assert.equal(kit.store.get('l')?.valueJson, '0')
 })
 
-test('every transaction means the same in both forms', () => {
+test('every transaction means the same in both forms', async () => {
   const kit = upgraded()
   const property = fc.property(fc.nat(), (seed) => {
     const random = new Random(seed)
@@ -96,7 +96,7 @@ test('every transaction means the same in both forms', () => {
     if (command.op === 'transactions')
       assert.deepEqual(read(encodeLines(command.list, random.pick(versions))), read(commandOf(command)))
   })
-  fc.assert(property, { numRuns: 2000 })
+  await fc.assert(property, { numRuns: 2000 })
 })
 
 test('an empty list stays one', () => {

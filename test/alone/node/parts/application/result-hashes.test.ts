@@ -16,9 +16,9 @@ function visited(bytes: Uint8Array, after = 0, through = Number.MAX_SAFE_INTEGER
   return found
 }
 
-test('answers of any size together give each hash exactly once, in whatever order the hashes were set', () => {
+test('answers of any size together give each hash exactly once, in whatever order the hashes were set', async () => {
   const results = fc.array(fc.tuple(fc.nat(3000), fc.nat(2 ** 32 - 1)), { maxLength: 60 })
-  fc.assert(
+  await fc.assert(
     fc.property(results, fc.integer({ min: 1, max: 4 }), fc.nat(3000), (all, limit, last) => {
       const hashes = new ResultHashes()
       for (const [offset, hash] of all) hashes.set(base + offset, hash)
@@ -65,12 +65,12 @@ test('hashes stay for the whole log, for at least 131,072 indexes, and for at mo
   assert.deepEqual(kept, [2 ** 20, 500_224, 131_072])
 })
 
-test('bytes from another node never give a hash twice, and never throw', () => {
+test('bytes from another node never give a hash twice, and never throw', async () => {
   const hashes = new ResultHashes()
   hashes.set(5, 9)
   const { bytes } = hashes.encode(0, 5, 1)
   assert.deepEqual(visited(Buffer.concat([bytes, bytes, bytes.subarray(1)])), [[5, 9, false]])
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.uint8Array({ minLength: hashChunkBytes, maxLength: 2 * hashChunkBytes }),
       (any) => void visited(any),

@@ -383,7 +383,7 @@ test('a member that keeps its data is always accepted, and one that has lost a p
   })
   const steps = fc.array(step, { minLength: 1, maxLength: 30 })
   await fc.assert(
-    fc.asyncProperty(steps, fc.nat(), fc.integer({ min: 1, max: 3 }), async (history, back, starts) => {
+    fc.property(steps, fc.nat(), fc.integer({ min: 1, max: 3 }), async (history, back, starts) => {
       const kit = new Kit()
       let runs = 1
       let term = 1

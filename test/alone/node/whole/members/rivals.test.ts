@@ -35,7 +35,7 @@ for (const [other, change, expected] of pairs) {
   })
 }
 
-test('of any two clusters that were founded separately, exactly one continues', () => {
+test('of any two clusters that were founded separately, exactly one continues', async () => {
   const small = fc.nat(2)
   const cluster = fc.record({
     digest: fc.constantFrom('a', 'b', 'c'),
@@ -43,7 +43,7 @@ test('of any two clusters that were founded separately, exactly one continues', 
     voters: small,
     configurationIndex: small,
   })
-  fc.assert(
+  await fc.assert(
     fc.property(cluster, cluster, (one, other) => {
       fc.pre(one.digest !== other.digest)
       assert.notEqual(isStronger(one, other), isStronger(other, one))

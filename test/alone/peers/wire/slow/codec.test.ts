@@ -41,8 +41,8 @@ function plain(message: PeerMessage): unknown {
 
 describe('codec', () => {
   for (const [type, arbitrary] of Object.entries(messages)) {
-    test(`the codec decodes an encoded ${type} to the same message`, () => {
-      fc.assert(fc.property(arbitrary, (message) => assert.deepEqual(plain(roundTrip(message)), plain(message))))
+    test(`the codec decodes an encoded ${type} to the same message`, async () => {
+      await fc.assert(fc.property(arbitrary, (message) => assert.deepEqual(plain(roundTrip(message)), plain(message))))
     })
   }
 
@@ -71,9 +71,9 @@ describe('codec', () => {
     assert.throws(() => decode(header, new Uint8Array(maxWireChunkBytes + 1)), /SnapshotChunk has 262145 bytes/)
   })
 
-  test('the codec decodes every message when its frame is split at any byte', () => {
+  test('the codec decodes every message when its frame is split at any byte', async () => {
     for (const [type, arbitrary] of Object.entries(messages)) {
-      for (const message of fc.sample(arbitrary, { seed: 1, numRuns: 2 })) {
+      for (const message of await fc.sample(arbitrary, { seed: 1, numRuns: 2 })) {
         const bytes = Buffer.from(frameBytes(encodeMessage(message)))
         for (let at = 0; at <= bytes.length; at++) {
           const seen: PeerMessage[] = []
@@ -88,9 +88,9 @@ describe('codec', () => {
     }
   })
 
-  test('the codec refuses a header with a missing, additional or invalid field', () => {
+  test('the codec refuses a header with a missing, additional or invalid field', async () => {
     const wrong = [-1, 1.5, 2 ** 53, Number.NaN, 'x', null, true, [], ['x'], {}, undefined, 10n ** 18n]
-    fc.assert(
+    await fc.assert(
       fc.property(anyMessage, fc.nat(), fc.constantFrom(...wrong), (message, at, value) => {
         const encoded = encodeMessage(message)
         const body = Uint8Array.from(Buffer.concat(encoded.body))
@@ -113,8 +113,8 @@ describe('codec', () => {
     )
   })
 
-  test('the codec throws only a ProtocolError for garbage', () => {
-    fc.assert(
+  test('the codec throws only a ProtocolError for garbage', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 1, maxLength: 60 }), fc.uint8Array({ maxLength: 50 }), (header, body) => {
         try {
           decode(header, body)

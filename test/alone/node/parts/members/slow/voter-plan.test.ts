@@ -164,7 +164,7 @@ test('a member without a zone takes no vote from the zones, unless one of them h
   assert.deepEqual(new Fleet(5, 1).zones('abcaa').settle(), ['promote n6', 'stand-by n5'])
 })
 
-test('from any state, the plan ends with the most voters that are odd and possible, spread over the zones', () => {
+test('from any state, the plan ends with the most voters that are odd and possible, spread over the zones', async () => {
   const member = fc.record({
     role: fc.constantFrom('voter', 'standby', 'joining', 'learner'),
     state: fc.constantFrom('ready', 'ready', 'ready', 'lost'),
@@ -188,5 +188,5 @@ test('from any state, the plan ends with the most voters that are odd and possib
         assert.ok(crowd(spare) + 1 >= Math.max(...voters.map(crowd)), `${spare.id} should vote`)
     },
   )
-  fc.assert(property, { numRuns: 300 })
+  await fc.assert(property, { numRuns: 300 })
 })

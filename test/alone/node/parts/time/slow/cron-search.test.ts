@@ -33,11 +33,11 @@ function assertAsReleased(cron: string, timezone: string, startMs: number): void
   }
 }
 
-test('the due times around a change of the clocks are those of release 0.8', () => {
+test('the due times around a change of the clocks are those of release 0.8', async () => {
   const times = fc.tuple(oneOf('0 59 0,30 */30'), oneOf('0 30 59 0,30 15,45 */20'), oneOf('* 0 1 2 3 23 0-3 1,23 */2'))
   const places = fc.constantFrom(...changes.flatMap(([zone, ...both]) => both.map((time) => [zone, time] as const)))
   const shifts = fc.tuple(fc.integer({ min: -12, max: 12 }), fc.constantFrom(-1000, -1, 0, 500))
-  fc.assert(
+  await fc.assert(
     fc.property(times, places, shifts, (fields, [zone, time], [quarters, ms]) =>
       assertAsReleased(`${fields.join(' ')} * * *`, zone, Date.parse(time) + quarters * 900_000 + ms),
     ),
@@ -45,7 +45,7 @@ test('the due times around a change of the clocks are those of release 0.8', () 
   )
 })
 
-test('the days, weekdays and years are those of release 0.8', () => {
+test('the days, weekdays and years are those of release 0.8', async () => {
   const dates = fc.tuple(
     oneOf('* 1 29 31 L LW 1W 31W */10 8-14,L'),
     oneOf('* 2 2,4 */5 DEC'),
@@ -53,7 +53,7 @@ test('the days, weekdays and years are those of release 0.8', () => {
     oneOf('2027-2060 2028 2090-2150 2100-2900/100'),
   )
   const afterMs = fc.integer({ min: Date.UTC(2026, 0), max: Date.UTC(2030, 0) })
-  fc.assert(
+  await fc.assert(
     fc.property(dates, oneOf('UTC Pacific/Kiritimati America/Adak'), afterMs, (fields, zone, startMs) =>
       assertAsReleased(`0 30 0,23 ${fields.join(' ')}`, zone, startMs),
     ),
