@@ -42,8 +42,8 @@ interface Group {
   running: number
   /** The job that may start, while the group is in a line. */
   next: Job | null
-  /** When its oldest starts stop counting. 0 without any. */
-  wakeMs: number
+  /** When its oldest starts stop counting. Null without any, which takes less memory than a number. */
+  wakeMs: number | null
 }
 
 /** A job that may start, and its place among those of its priority. */
@@ -65,7 +65,7 @@ export class Groups {
   readonly #line = new Ordered<Group>(byTurn)
   readonly #suspectsLine = new Ordered<Group>(byTurn)
   readonly #heldLine = new Ordered<Group>((a, b) => byDueTime(a.next as Job, b.next as Job))
-  readonly #byWake = new Ordered<Group>((a, b) => a.wakeMs - b.wakeMs || compareTexts(a.name, b.name))
+  readonly #byWake = new Ordered<Group>((a, b) => Number(a.wakeMs) - Number(b.wakeMs) || compareTexts(a.name, b.name))
   readonly #owner: { readonly settings: QueueSettings }
   readonly #stopping: Stopping
   readonly #begun: Begun
@@ -218,12 +218,12 @@ export class Groups {
   #take(name: string): Group {
     const group = this.#find(name)
     if (group === undefined) {
-      const created = { name, record: null, open: 0, running: 0, next: null, wakeMs: 0 }
+      const created = { name, record: null, open: 0, running: 0, next: null, wakeMs: null }
       this.#all.add(created)
       return created
     }
     if (group.next !== null) this.#waitingLineOf(group.next).remove(group)
-    if (group.wakeMs > 0) this.#byWake.remove(group)
+    if (group.wakeMs !== null) this.#byWake.remove(group)
     this.#begun.closeGroup(name)
     return group
   }
@@ -233,14 +233,14 @@ export class Groups {
     const starts = group.record?.starts ?? noStarts
     // At its limit, the group wakes when a start is possible again. Otherwise it wakes only to forget its starts.
     const oldestMs = starts.newest(groupRate?.jobs ?? 1) ?? starts.newest(1)
-    group.wakeMs = oldestMs === undefined ? 0 : oldestMs + (groupRate?.perMs ?? 1)
-    if (group.wakeMs > 0) this.#byWake.add(group)
+    group.wakeMs = oldestMs === undefined ? null : oldestMs + (groupRate?.perMs ?? 1)
+    if (group.wakeMs !== null) this.#byWake.add(group)
     group.next = null
     if (this.#begun.hasWaitingInGroups && this.#limitOf(group) === null) this.#begun.openGroup(group.name)
     if (group.running > 0 && this.#limitOf(group) !== null) return
     const first = group.open === 0 ? undefined : this.firstOf(group.name)
     if (first !== undefined) shareName(group, first)
-    else if (group.wakeMs === 0) {
+    else if (group.wakeMs === null) {
       this.#setRecord(group, 0, noStarts)
       this.#all.remove(group)
     }

@@ -2,8 +2,6 @@
 // so a snapshot can read it later. It is a range of a list that only grows at its end. So the next value shares the
 // list, and a start takes the same time with 5 earlier starts as with 100,000.
 
-import { firstFrom } from '../../../common/ordered.ts'
-
 /** A list that grows reserves room. Up to this length, an exact copy is smaller and as quick. */
 const maxCopiedLength = 32
 
@@ -41,9 +39,10 @@ export class RecentStarts {
 
   /** The starts that are later than this time. */
   after(clusterTimeMs: number): RecentStarts {
-    const first = firstFrom(this.#timesMs, clusterTimeMs + 1, (a, b) => a - b)
-    const from = Math.min(first, this.#to)
-    if (from <= this.#from) return this
+    // A search that lists of objects share would make V8 turn each number into an object, which triples its memory.
+    let from = this.#from
+    while (from < this.#to && (this.#timesMs[from] as number) <= clusterTimeMs) from++
+    if (from === this.#from) return this
     const rest = new RecentStarts(this.#timesMs, from, this.#to)
     // Forgotten starts are not counted, so they may take only a quarter of the list.
     return 4 * from > this.#to ? new RecentStarts(rest.all()) : rest

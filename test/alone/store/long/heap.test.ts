@@ -422,8 +422,11 @@ for (const what of Object.keys(rows) as (keyof typeof rows)[]) {
     for (const [name, alphabet] of Object.entries(alphabets)) {
       if (orInSoak(true, hasLittleText.test(what)) && !name.includes('apostrophe')) continue
       const held = [filled(what, alphabet)]
-      const loaded = [await storeFrom(await textOf(held[0] as Store), held[0]?.appliedIndex ?? 0)]
-      const factors = [await heapPerByte(held), await heapPerByte(loaded)]
+      const [text, index] = [await textOf(held[0] as Store), held[0]?.appliedIndex ?? 0]
+      // The stores exist one after the other, because V8 may let them share their strings.
+      const factors = [await heapPerByte(held)]
+      held.push(await storeFrom(text, index))
+      factors.push(await heapPerByte(held))
       const found = `${name}: ${factors.map((factor) => factor.toFixed(2)).join(' from the log, ')} from a snapshot`
       t.diagnostic(found)
       // The lower bound shows that the measurement has seen the store.
