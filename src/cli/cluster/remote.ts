@@ -237,7 +237,7 @@ printf '%s\\n' ${shellWord(this.#secrets.filterOptions(wanted))} "$report" | ${l
   }
 }
 
-/** Without that package, the agent would not start, and dpkg would refuse the deb. Release 0.12 does not need it. */
+/** Without that package, the agent would not start, and dpkg would refuse the deb. The deb says whether it needs it. */
 function libatomicCheck(file: string, architecture: string): string {
   const refusal =
     'It lacks the package libatomic1, which Node.js needs. Run this there, and repeat the command: sudo apt-get update && sudo apt-get install libatomic1'
