@@ -44,7 +44,7 @@ type attempt struct {
 	givenData []byte
 	// openWaits has the workflow's unfinished waits, such as sleeps.
 	openWaits []wait
-	// isLast says that this is the job's last attempt. The sidecar says so only for a job with meta.
+	// isLast says that this is the job's last attempt. A sidecar of 0.12 says so only for a job with meta.
 	isLast bool
 	// pin is the record of the workflow version to which the job was bound when the attempt began.
 	pin     pin

@@ -127,6 +127,7 @@ func parseJob(text []byte) (*assignment, *Error) {
 	if c.accept(`,"runLeftMs":`) {
 		job.RunLeftMs = Ptr(c.numberAfter(""))
 	}
+	job.LastAttempt = c.accept(`,"lastAttempt":true`)
 	if c.expect(`,"data":`); !c.isUnusual {
 		if job.Data = c.value(); c.endsWith("}") {
 			return job, nil

@@ -250,7 +250,7 @@ export type SessionEvent =
       readonly addedMs: number | null
       /** What the job's workflow still waits for. The field also tells a client that the store supports waits. */
       readonly waits?: readonly Wait[] | undefined
-      /** Set if a failure of this attempt would be final. Only jobs with meta have this field. */
+      /** Set if a failure of this attempt would be final. */
       readonly lastAttempt?: true | undefined
       /** The time until the attempt times out. Missing while the default of `maxRun` applies. */
       readonly runLeftMs?: number | undefined

@@ -363,7 +363,7 @@ export class RowReader {
     if (this.#details === null) return noDetails
     const { name, addedMs, settings, unique, parent, family, failedStep, isAway, awaiting, edits, place, waits } =
       this.#details
-    const { otherFailedSteps, hasFailureJob, unseen } = this.#details
+    const { otherFailedSteps, hasFailureJob, isWorkDone, unseen } = this.#details
     const meta = patched(null, this.#meta.splice(0))
     this.#details = null
     if (parent !== undefined) Object.assign(parent, { id: this.#shared(parent.id) })
@@ -377,6 +377,7 @@ export class RowReader {
       failedStep,
       otherFailedSteps,
       hasFailureJob,
+      isWorkDone,
       isAway,
       awaiting,
       edits,

@@ -30,7 +30,7 @@ export const FilterQuery = Type.Object({
   retryRisk: Type.Optional(
     Type.Enum(['true', 'false'], {
       description:
-        'Only jobs whose failure may have been compensated, or only the others. Such a job has `hasFailureJob`, `hasChildFailureJob` or `isFailureUsed`',
+        'Only jobs whose failure may have been compensated or whose work is done, or only the others. Such a job has `hasFailureJob`, `hasChildFailureJob`, `isFailureUsed`, `isWorkDone` or `isChildWorkDone`',
     }),
   ),
   hasFinishedSteps: Type.Optional(

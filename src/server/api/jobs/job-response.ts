@@ -16,7 +16,7 @@ import {
 } from '../../store/jobs/job.ts'
 import { causeOf, failedStepOf, jobErrorOf, reasonOfHold } from '../../store/jobs/job-error.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
-import { hasChildFailureJob } from '../../store/jobs/retry-risks.ts'
+import { hasChildFailureJob, isChildWorkDone, isWorkDone } from '../../store/jobs/retry-risks.ts'
 import { failureUseOf } from '../../store/jobs/used-failures.ts'
 import type { StoreView } from '../../store/store.ts'
 import { quoted } from '../bodies/exact-body.ts'
@@ -87,6 +87,16 @@ export const JobResponse = Type.Object(
       Type.Literal(true, {
         description:
           'It is a failed child whose parent has ended or has read the failure. A retry does not undo what the parent has done since',
+      }),
+    ),
+    isWorkDone: Type.Optional(
+      Type.Literal(true, {
+        description: 'It has failed because its result, or that of a step, was refused. A retry repeats the work',
+      }),
+    ),
+    isChildWorkDone: Type.Optional(
+      Type.Literal(true, {
+        description: 'It has failed, and `isWorkDone` holds for a failed descendant, which a retry may run again',
       }),
     ),
     history: Type.Array(
@@ -196,6 +206,8 @@ export function jobJson(store: StoreView, queueName: string, job: Job, timeline:
     ...(queue && hasFailureJob(job, queue.settings) && { hasFailureJob: true }),
     ...(hasChildFailureJob(store.queues, job) && { hasChildFailureJob: true }),
     ...(failureUseOf(store.queues, job) !== undefined && { isFailureUsed: true }),
+    ...(isWorkDone(job) && { isWorkDone: true }),
+    ...(isChildWorkDone(store.queues, job) && { isChildWorkDone: true }),
     history,
   } satisfies JobResponse)
   const texts = {

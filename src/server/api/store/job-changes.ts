@@ -75,10 +75,14 @@ export const finishFields = {
     'With `error`: this step or its children are the cause. No attempt follows, and a retry runs them again',
   ),
   step: optionalText('With `error`: the step in which it has happened, which the record then names'),
+  workDone: yes(
+    'With `error`: the work has succeeded, and only its result was refused. No attempt follows, and the job has a `retryRisk`',
+  ),
   release: yes('Gives the job back. This does not count as an attempt'),
   lost: yes(forBullMq('With `release`: the attempt counts, as if its worker had crashed')),
   snooze: Type.Optional(Duration('The job waits for this time. This does not count as an attempt')),
   leaveGroup: yes('With `snooze`: its group does not wait for the job, which then returns at its end'),
+  resetAttempts: yes('With `snooze`: the job gets all its attempts again, and its backoff starts over'),
   held: Type.Optional(
     Type.Object(holdFields, {
       ...closed,
@@ -264,14 +268,24 @@ export function finishOf(
 ): FinishJob {
   const { token, queue, result, error, stack, retryIn, failedStep, release, snooze, leaveGroup, waitForChildren } =
     fields
+  const { workDone, resetAttempts } = fields
   if ([result, error, release, snooze, waitForChildren, fields.waits].filter((one) => one !== undefined).length > 1) {
     const outcomes = 'result, error, release, snooze, waits and waitForChildren'
     throw new Refusal('invalid-command', `${what} has more than one of ${outcomes}: give one of them.`)
   }
-  if ((retryIn ?? stack ?? failedStep ?? fields.step) !== undefined && error === undefined) {
-    const field = (['retryIn', 'stack', 'failedStep', 'step'] as const).find((name) => fields[name] !== undefined)
+  if ((retryIn ?? stack ?? failedStep ?? fields.step ?? workDone) !== undefined && error === undefined) {
+    const field = (['retryIn', 'stack', 'failedStep', 'step', 'workDone'] as const).find(
+      (name) => fields[name] !== undefined,
+    )
     throw new Refusal('invalid-command', `${what} has \`${field}\` without \`error\`: say what went wrong.`)
   }
+  if (workDone && retryIn !== undefined && retryIn !== 'never')
+    throw new Refusal('invalid-command', `${what} has \`workDone\`, so no attempt follows: leave out \`retryIn\`.`)
+  if (resetAttempts && (snooze === undefined || fields.held))
+    throw new Refusal(
+      'invalid-command',
+      `${what} has \`resetAttempts\`: give it with \`snooze\`, and without \`held\`.`,
+    )
   if (leaveGroup && snooze === undefined)
     throw new Refusal('invalid-command', `${what} has \`leaveGroup\` without \`snooze\`: say for how long.`)
   if (fields.held && (snooze === undefined || leaveGroup))
@@ -293,7 +307,9 @@ export function finishOf(
     error: shortened(error, limits.errorLength),
     stack: shortened(stack, limits.stackLength),
     retryInMs:
-      retryIn === 'never' ? null : (given('retryIn', retryIn, durationOf) ?? given('snooze', snooze, durationOf)),
+      retryIn === 'never' || workDone
+        ? null
+        : (given('retryIn', retryIn, durationOf) ?? given('snooze', snooze, durationOf)),
     leavesGroup: leaveGroup,
     failedStep: given('failedStep', failedStep, nameOf),
     meta: patchOf(fields, texts),
@@ -308,6 +324,10 @@ export function finishOf(
       step: given('held.step', fields.held.step, (field, step) => stepNameOf(step, field)),
       forNewerWorker: fields.held.forNewerWorker,
     },
+    // The entry has these at every cluster version, so that a repeat after the upgrade has the same bytes. Below their
+    // version, every release ignores them.
+    resetsAttempts: resetAttempts,
+    isWorkDone: workDone,
   }
 }
 

@@ -145,6 +145,10 @@ export const FinishJob = object({
   leavesGroup: optional(flag),
   /** With a snooze: why the worker cannot run the job. See jobs/holds.ts. */
   held: optional(AskedHold),
+  /** With a snooze, from `since.resetAttempts` on: the job gets all its attempts again. */
+  resetsAttempts: optional(flag),
+  /** With a failure, from `since.workDone` on: only the result was refused. See jobs/retry-risks.ts. */
+  isWorkDone: optional(flag),
   /** With a failure: this step or its children are the cause. No attempt follows, and a retry runs them again. */
   failedStep: optional(name),
   /** With a failure: the step in which it has happened. It is only shown. */

@@ -80,8 +80,7 @@ export class Attempts {
     else if (outcome === 'released') this.#tryAgain(job, this.#stopUnspent(job, outcome), 0, details)
     else if (finish.held !== undefined && this.#store.version >= since.workflowVersions)
       this.#hold(job, finish.held, { durationMs: finish.retryInMs ?? 0, details })
-    else if (finish.leavesGroup) this.#sleep(job, finish.retryInMs ?? 0, details)
-    else this.#snooze(job, finish.retryInMs ?? 0, details)
+    else this.#snooze(job, finish, details)
   }
 
   /** Ends the job's running attempt as timed out. The job is retried after its backoff if it has attempts left. */
@@ -210,8 +209,10 @@ export class Attempts {
   /**
    * Handles a failure that the worker reports: records the failed attempt, then retries the job or fails it for good.
    */
-  #reportFailure(job: Job, finish: FinishJob, details: Details): void {
+  #reportFailure(job: Job, finish: FinishJob, given: Details): void {
     const { error = '', stack, retryInMs, failedStep, step } = finish
+    const isWorkDone = finish.isWorkDone && this.#store.version >= since.workDone
+    const details = isWorkDone ? { ...given, isWorkDone } : given
     const pauseMs = retryInMs === undefined ? this.#backoffMs(job, job.runs.attempts) : retryInMs
     // If the handler asks for no retry or a long pause, the job is at fault, so the worker's slot is not paused.
     const isVerdict =
@@ -229,7 +230,7 @@ export class Attempts {
     // Fail the workflow for good: another attempt would only find the same failed step, or the same failed children.
     if (failedStep !== undefined && (details.family !== undefined || this.#store.version >= since.failedSteps))
       this.#fail(job, runs, null, { ...details, failedStep, otherFailedSteps })
-    else this.#fail(job, runs, pauseMs, details)
+    else this.#fail(job, runs, isWorkDone ? null : pauseMs, details)
   }
 
   /** Suspends a workflow: it sleeps until its next wake-up time, or is blocked if it has no such time. */
@@ -238,16 +239,19 @@ export class Attempts {
     const details = hasChildren ? { ...waiting, family: this.#queue.familyOf(job) } : waiting
     const wakeMs = wakeMsOf(details)
     if (wakeMs === undefined) this.#block(job, details)
-    else this.#sleep(job, Math.max(wakeMs - this.#store.now.timestampMs, 0), details)
+    else this.#sleep(job, this.#stopUnspent(job, 'snoozed'), Math.max(wakeMs - this.#store.now.timestampMs, 0), details)
   }
 
   /**
    * Postpones the job without spending an attempt. Before `since.sharedDetails`, the job's `details` object is copied
    * as in release 0.5, so that all nodes write the same snapshot.
    */
-  #snooze(job: Job, durationMs: number, details: Details): void {
-    const kept = this.#store.version >= since.sharedDetails ? details : { ...details }
-    this.#tryAgain(job, this.#stopUnspent(job, 'snoozed'), durationMs, kept)
+  #snooze(job: Job, { retryInMs, leavesGroup, resetsAttempts }: FinishJob, details: Details): void {
+    const { version } = this.#store
+    const unspent = this.#stopUnspent(job, 'snoozed')
+    const runs = resetsAttempts && version >= since.resetAttempts ? { ...unspent, attempts: 0 } : unspent
+    if (leavesGroup) this.#sleep(job, runs, retryInMs ?? 0, details)
+    else this.#tryAgain(job, runs, retryInMs ?? 0, version >= since.sharedDetails ? details : { ...details })
   }
 
   /**
@@ -264,9 +268,8 @@ export class Attempts {
   }
 
   /** Postpones the job, and lets later jobs of its group pass it. If it now awaits a signal, it is blocked instead. */
-  #sleep(job: Job, durationMs: number, details: Details): void {
+  #sleep(job: Job, runs: Runs, durationMs: number, details: Details): void {
     const { version, now } = this.#store
-    const runs = this.#stopUnspent(job, 'snoozed')
     if (version >= since.signalsInSleep && hasSignals(details.meta))
       this.#queue.life.block(
         job,

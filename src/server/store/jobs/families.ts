@@ -304,7 +304,8 @@ function isShelvedChild(job: Job | null): boolean {
 
 function isRiskyChild(job: Job | null): boolean {
   if (job?.state !== 'failed' || !job.details.parent?.isPinned) return false
-  return job.details.hasFailureJob !== false || job.details.family !== undefined
+  const { hasFailureJob, isWorkDone, family } = job.details
+  return hasFailureJob !== false || isWorkDone === true || family !== undefined
 }
 
 function byNumber(a: Pick<Entry, 'number'>, b: Pick<Entry, 'number'>): number {

@@ -155,6 +155,8 @@ export const SavedDetails = object({
    * failure-mark.ts.
    */
   hasFailureJob: optional(flag),
+  /** Set while the job is failed although its work has succeeded. From cluster version 15 on. See retry-risks.ts. */
+  isWorkDone: optional(oneOf(true)),
   /**
    * Set while the job sleeps, is blocked, or waits for its unique key. Such a job cannot start, and does not hold up
    * the later jobs of its group. See `phaseOf` in life.ts.
@@ -192,6 +194,7 @@ export const noDetails: Details = {
   failedStep: undefined,
   otherFailedSteps: undefined,
   hasFailureJob: undefined,
+  isWorkDone: undefined,
   isAway: undefined,
   awaiting: undefined,
   edits: undefined,

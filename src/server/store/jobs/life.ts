@@ -280,7 +280,8 @@ export class Life {
   /** Retries an ended job. The job goes to the end of its group. */
   retry(job: Job, edit: Edit = noEdit): Job {
     const { families } = this.#queues
-    const edited = edit.details ?? job.details
+    const asked = edit.details ?? job.details
+    const edited = asked.isWorkDone ? { ...asked, isWorkDone: undefined } : asked
     const steps = retriedStepsOf(edited)
     const retriesStep = this.#store.version >= since.failedSteps
     const given =
