@@ -36,9 +36,13 @@ export class Rollout {
     this.#isBrisk = isBrisk
   }
 
-  /** The newest cluster version that the node supports in the process that starts now. */
-  versionOf(id: NodeId): number {
+  /**
+   * The newest cluster version that the node supports in the process that starts now. The rollout begins when the
+   * cluster has a version, because a new cluster does not wait for an absent member of the previous release.
+   */
+  versionOf(id: NodeId, clusterVersion: number): number {
     if (!this.#isActive) return next
+    if (clusterVersion === 0) return this.#install(id, previous)
     const installed = this.#versions.get(id)
     const others = [...this.#versions].filter(([other]) => other !== id).map(([, version]) => version)
     const isFirst = !others.includes(next)

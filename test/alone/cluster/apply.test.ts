@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { failingAt, founded, refuses, succeeds } from './model/founded.ts'
 import { fatalZone } from './model/machine.ts'
+import { Site } from './model/site.ts'
 
 test('apply starts, adds, removes and restarts, with the leader last, and then has nothing to do', async () => {
   const site = await founded(5)
@@ -31,6 +32,27 @@ test('an upgrade takes a backup, continues where it has stopped, and spares a ma
   site.draft.entry('n1').release = site.draft.release++
   assert.equal((await site.run({}, failingAt('n3 restart'))).steps[0], 'n1 back-up')
   assert.equal((await succeeds(site)).changes, 'n3 restart')
+})
+
+test('a machine can go back to its earlier package only until the cluster has the later version', async () => {
+  const site = await founded()
+  const earlier = site.draft.release
+  site.draft.entry('n1').release = earlier
+  site.draft.release += 2
+  await succeeds(site)
+  site.draft.entry('n2').release = earlier
+  assert.equal((await succeeds(site)).changes, 'n2 restart')
+  for (const entry of site.draft.machines) delete entry.release
+  await succeeds(site)
+  site.draft.entry('n2').release = earlier
+  await refuses(site, /Cannot give n2 release .*: the cluster already uses later formats/)
+})
+
+test('a new cluster is not founded with a machine of an earlier cluster version', async () => {
+  const site = new Site()
+  site.add(3)
+  site.draft.entry('n3').release = site.draft.release - 2
+  await refuses(site, /needs one release. Remove the `package` of n3/, { new: true })
 })
 
 test('the next `apply` finishes a --restart, and skips the nodes that have restarted', async () => {

@@ -17,7 +17,7 @@ import {
   waitStep,
 } from './plan.ts'
 import { planHandOver, planSecrets, type SecretWishes } from './secrets.ts'
-import { changeFor, copyNotes, refuseHarmfulChanges, renewsExpired, setUpStep } from './setup.ts'
+import { changeFor, copyNotes, refuseHarmfulChanges, refuseMixedReleases, renewsExpired, setUpStep } from './setup.ts'
 import {
   couldElect,
   type DataHolder,
@@ -153,6 +153,7 @@ function planFounding(file: ClusterFile, { wanted, removed }: MachineSurvey, wis
     refusePlan(
       'No machine has data. For a new, empty cluster, add --new. To continue an earlier one, run `raft-sidecar cluster restore --backup DIR`.',
     )
+  refuseMixedReleases(file, wanted)
   const secrets = planSecrets(file, wanted, wishes)
   const handOver = planHandOver(wanted, secrets)
   if (handOver.length > 0) return partialPlan([handOver], secrets.notes)

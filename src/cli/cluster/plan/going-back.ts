@@ -19,7 +19,15 @@ import {
 } from './plan.ts'
 import { describeRepeat, hasRestored, sourceOfRestore } from './repeat.ts'
 import { planHandOver, planSecrets, type SecretWishes, type SharedSecretPlan } from './secrets.ts'
-import { backupSteps, changeFor, copyNotes, type MachineChange, refuseHarmfulChanges, setUpStep } from './setup.ts'
+import {
+  backupSteps,
+  changeFor,
+  copyNotes,
+  type MachineChange,
+  refuseHarmfulChanges,
+  refuseMixedReleases,
+  setUpStep,
+} from './setup.ts'
 import { chooseDataSource, identifyChoice, type RecoveryWish, tryHere, type WayBack } from './source.ts'
 import {
   couldElect,
@@ -70,8 +78,7 @@ export function planGoingBack(file: ClusterFile, seen: Sightings, wishes: GoingB
   if ('source' in wished) return wished
 
   refuseOutsiders(survey, gone)
-  const behind = wanted.filter(({ listed }) => listed.package.clusterVersion !== file.package.clusterVersion)
-  if (behind.length > 0) refusePlan(`A new cluster needs one release. Remove the \`package\` of ${listNames(behind)}.`)
+  refuseMixedReleases(file, wanted)
   const chosen = chooseDataSource(wished, choosing)
   if (!('outcome' in chosen)) return chosen
   const { outcome } = chosen

@@ -121,6 +121,12 @@ export function setUpStep(
   }
 }
 
+/** A new cluster takes the newest version immediately, so a node of an earlier release might not start. */
+export function refuseMixedReleases(file: ClusterFile, machines: readonly WantedMachine[]): void {
+  const behind = machines.filter(({ listed }) => listed.package.clusterVersion !== file.package.clusterVersion)
+  if (behind.length > 0) refusePlan(`A new cluster needs one release. Remove the \`package\` of ${listNames(behind)}.`)
+}
+
 /** Refuses a file with which a node would lose its data or its application, or would not start. */
 export function refuseHarmfulChanges(file: ClusterFile, machines: readonly WantedMachine[]): void {
   refuseUnlisted(file, machines)

@@ -98,3 +98,17 @@ test('a version above the floor is refused only if an up-to-date store lacks it'
     message: new RegExp(`needs cluster version ${floorVersion + 2}, and the cluster has ${floorVersion + 1}`),
   })
 })
+
+test('a request for a version above the floor waits for the first version of a new cluster', async () => {
+  const ask = (versions: number[]) => {
+    const store = { version: 0, appliedIndex: 1 }
+    const waitCommitted = async () => {
+      if (versions.length > 0) Object.assign(store, { version: versions.shift(), appliedIndex: store.appliedIndex + 1 })
+      return store.appliedIndex
+    }
+    const context = { node: { store, readBarrier: async () => 1, waitCommitted } } as unknown as ApiContext
+    return requireClusterVersion(context, { query: {} } as FastifyRequest, floorVersion + 1)
+  }
+  await ask([0, floorVersion + 1])
+  for (const versions of [[floorVersion], [0]]) await assert.rejects(ask(versions), { code: 'upgrade-pending' })
+})

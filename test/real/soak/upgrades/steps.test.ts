@@ -112,7 +112,9 @@ describe('an upgrade from release 0.12', { concurrency: 2, skip: whyNoOldRelease
 
   test('a listener that knows no probes, and saves `after`, needs no step', async (t) => {
     const site = await Site.prepare(t)
-    for (const nodes of ['old', 'new', 'old', 'new'] as const) {
+    for (const nodes of ['old', 'new', 'new'] as const) {
+      // The second start of the new node has what the first has learnt.
+      site.machines[0].started.node = undefined
       await site.deploy({ nodes, library: 'old', source: plainListener(), settings: asListener })
       await site.run(site.node, 'status', '--wait', '--delivered')
       await site.assertWorks()

@@ -23,7 +23,9 @@ const old: Profile = {
 }
 
 function untilFloor(scene: Scene, members: readonly Member[]): void {
-  scene.until('the stores have the floor', () => members.every(({ node }) => node?.store.version === floorVersion))
+  scene.until('the stores have the floor', () =>
+    members.every(({ node }) => (node?.store.version ?? 0) >= floorVersion),
+  )
   for (const { node } of members) assert.ok(node?.store.get('a') && node.store.get('b'))
 }
 

@@ -80,6 +80,29 @@ test('a leader appends the floor after its no-op is applied, and waits for no ab
   assert.deepEqual([saved(kit), kit.node.store.version], [['noop', 'version'], floorVersion])
 })
 
+test('a new cluster has the newest version before its first write, also while a member is still starting', async (t) => {
+  const newest = floorVersion + 1
+  const kit = await elected({ storeVersion: 0, version: newest })
+  const peers = kit.transport.peers.bind(kit.transport)
+  const starting = { connected: false, version: null }
+  t.mock.method(kit.transport, 'peers', () =>
+    peers().map((peer) => (peer.id === 'n3' ? { ...peer, ...starting } : peer)),
+  )
+  kit.transport.versions.set('n2', newest)
+  const write = watch(kit.node.propose({ kind: 'store', payload: setOf('key', '1') }, timeoutMs))
+  await kit.advanceAnswered(1000, 'n2')
+  assert.deepEqual([saved(kit), kit.node.store.version, write.state], [['noop', 'version', 'set'], newest, 'resolved'])
+  assert.equal(upgradeProblem(kit), undefined)
+})
+
+test('a new cluster begins at the floor if a member has shown an older release, even after that member has left', async () => {
+  const kit = await elected({ storeVersion: 0, version: floorVersion + 1 })
+  kit.transport.versions.set('n2', floorVersion + 1).set('n3', floorVersion)
+  kit.transport.connected.delete('n3')
+  await kit.advanceAnswered(1000, 'n2')
+  assert.equal(kit.node.store.version, floorVersion)
+})
+
 test('the duties of a leader, its own writes and forwarded writes all wait until the floor is applied', async () => {
   const kit = await elected({ limits: { maxIdempotencyKeys: 5 } })
   const own = watch(kit.node.propose({ kind: 'store', payload: setOf('key', '1') }, timeoutMs))

@@ -48,6 +48,8 @@ test('a cluster with nodes of the previous release survives boots, and its nodes
   for (const upgraded of [[], ['n2', 'n3'], ['n1'], [], ids]) {
     await boot(cluster, ids, (id) => (upgraded.includes(id) ? undefined : release.program))
     await cluster.serve()
+    // A cluster without a version is new, and would not wait for an absent node of the previous release.
+    for (const id of ids) await until('a version', async () => Number((await cluster.status(id))?.clusterVersion) > 0)
     if (upgraded.length === 2) workload.start()
     if (upgraded.length > 0) await workload.acknowledges(30)
     // After an orderly stop, the metafile names the end of the log.

@@ -1,10 +1,10 @@
-// Old data reaches the floor on a real disk that is full. Deletes wait for the floor, and only they can free space.
+// Old data reaches the newest version on a real disk that is full. Deletes wait for the floor, and only they can free space.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
-import { floorVersion } from '../../../../../src/common/cluster-version.ts'
+import { newestVersion } from '../../../../../src/common/cluster-version.ts'
 import { unpack } from '../../../../tools/recorded/archive.ts'
 import { LoopDisk, whyNoLoopDisk } from '../../../../tools/storage/disk/loop-device.ts'
 
@@ -24,9 +24,9 @@ test('data of version 12 reaches the floor on a full disk, and accepts deletes',
   const { apiUrl } = cluster.start('n1')
   const put = async () => (await fetch(`${apiUrl}/v1/kv/key`, { method: 'PUT', body: '1' })).status
 
-  await until('the floor on a full disk', async () => {
+  await until('the newest version on a full disk', async () => {
     const status = await cluster.status('n1')
-    return status?.clusterVersion === floorVersion && status.disk.isFull
+    return status?.clusterVersion === newestVersion && status.disk.isFull
   })
   assert.equal(await put(), 507)
   const deleted = await fetch(`${apiUrl}/v1/jobs/orders?state=delayed`, { method: 'DELETE' })

@@ -1,4 +1,4 @@
-// The commands that a restore keeps for listeners stay useful: for a machine that joins late, and after a rollback.
+// The commands that a restore keeps for listeners stay useful: for a machine that joins late, and after a restart.
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -78,7 +78,7 @@ test('the dump of a restored backup fits a later backup, if the only command in 
   await succeed(site.node, 'restore', backup, '--replace', '--dry-run', '--listener-at', `${dump.position}`)
 })
 
-test('the previous release opens a restored directory, and delivers its commands', {
+test('the previous release refuses a restored directory, and this release still delivers its commands', {
   skip: whyNoPreviousRelease(),
 }, async (t) => {
   const release = await buildPreviousRelease()
@@ -89,6 +89,9 @@ test('the previous release opens a restored directory, and delivers its commands
   await cluster.kill('n1', 'SIGTERM')
   site.load(dump)
   cluster.start('n1', release.program)
+  assert.equal(await cluster.exit('n1'), 65)
+  await until('the reason', () => /Install the release of the other members/.test(node.log.join('')))
+  cluster.start('n1')
   await cluster.serve()
   assert.deepEqual((await site.order('e')).rows, ['a', 'b', 'c', 'd', 'e'])
 })
