@@ -1,7 +1,9 @@
 // Clusters that the installer of the previous release has set up move to this release while clients write.
 
 import assert from 'node:assert/strict'
+import { until } from '../../../../scripts/harness/until.ts'
 import { previousRelease } from '../../../../scripts/release/list.ts'
+import { newestVersion } from '../../../../src/common/cluster-version.ts'
 import { checkClosed, checkOpen } from '../machines/access.ts'
 import { installLibatomic, removeLibatomic } from '../machines/image.ts'
 import { deb, debOf, npmPackage, npmPackageOf } from '../machines/releases.ts'
@@ -56,6 +58,14 @@ export async function adoptWithTokens(world: World): Promise<void> {
     await upgrade(world, before)
     assert.deepEqual(await havePrevious(), [false, false, false])
     await checkClosed(n1)
+  })
+  await world.smoothStep('No machine can go back after that', async () => {
+    await until('the newest version', async () => {
+      const status = JSON.parse(await n1.sh('raft-sidecar status --instance orders --json'))
+      return status.clusterVersion === newestVersion
+    })
+    world.entryOf(n1).package = previousDeb
+    await world.refuses('apply', /already uses later formats/)
   })
 }
 

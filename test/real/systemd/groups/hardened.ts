@@ -5,13 +5,13 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { until } from '../../../../scripts/harness/until.ts'
-import { previousRelease } from '../../../../scripts/release/list.ts'
 import type { Machine } from '../machines/machine.ts'
-import { deb, debOf } from '../machines/releases.ts'
+import { deb } from '../machines/releases.ts'
 import { sshdSettings } from '../machines/site.ts'
 import { emptySudoLogs, loggedSecrets, secretsOn } from '../machines/sudo-logs.ts'
 import { commandsOf } from '../manual.ts'
 import type { World } from '../world.ts'
+import { relabelDeb } from './packages.ts'
 import { beginTutorial, type Tutorial } from './tutorial.ts'
 
 export const loginShells = ['fish', 'tcsh'] as const
@@ -115,9 +115,9 @@ async function checkSudoLogs(world: World, { type }: Tutorial): Promise<void> {
     await sendsNoSecret('s/^settings:$/&\\n  LOG_LEVEL: debug/', world.members)
     await world.each('grep -x LOG_LEVEL=debug /etc/raft-sidecar/orders.env')
   })
-  await world.step('Neither a rollback of one machine nor its upgrade adds a secret', async () => {
-    await world.giveOperator(await debOf(previousRelease), 'earlier.deb')
-    await sendsNoSecret('s|n3: {|& package: /root/work/earlier.deb,|', [n3])
+  await world.step('Neither an upgrade of one machine nor its rollback adds a secret', async () => {
+    await world.paste(relabelDeb('next', '99.0.0'))
+    await sendsNoSecret('s|n3: {|& package: /root/work/next.deb,|', [n3])
     await sendsNoSecret('s| package: /root[^,]*,||', [n3])
   })
   await world.step('The dry run warns, and names a line of sudoers that exempts the user', async () => {
