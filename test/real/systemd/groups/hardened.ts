@@ -116,7 +116,7 @@ async function checkSudoLogs(world: World, { type }: Tutorial): Promise<void> {
     await world.each('grep -x LOG_LEVEL=debug /etc/raft-sidecar/orders.env')
   })
   await world.step('Neither an upgrade of one machine nor its rollback adds a secret', async () => {
-    await world.paste(relabelDeb('next', '99.0.0'))
+    await type(relabelDeb('next', '99.0.0'))
     await sendsNoSecret('s|n3: {|& package: /root/work/next.deb,|', [n3])
     await sendsNoSecret('s| package: /root[^,]*,||', [n3])
   })

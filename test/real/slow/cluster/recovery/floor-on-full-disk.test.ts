@@ -1,4 +1,4 @@
-// Old data reaches the newest version on a real disk that is full. Deletes wait for the floor, and only they can free space.
+// Old data reaches the floor on a real disk that is full. Deletes wait for the floor, and only they can free space.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
