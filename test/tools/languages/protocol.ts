@@ -79,13 +79,14 @@
 //   progress  [value invalid]
 //   snooze    duration
 //   saved     name                → true or false
-//   step      name [attempts minBackoff maxBackoff]  → its result. Scope: {}, which may call `step` too
+//   step      name [attempts minBackoff maxBackoff]  → its result. Scope: {name}, which may call `step` too
 //   sleep     name duration
 //   waitFor   name timeout        → {received value}
 //   waitForAny  name messages timeout  → {received name value}
 //   together  calls [loose]       Makes each call in a branch. → the list of their values; calls: [{call args}] of
-//                                 `branch`, `sleep`, `waitFor` and `waitForAny`. With `loose`, TypeScript and Python
-//                                 use `Promise.all`, `asyncio.gather` or a pool of threads instead.
+//                                 `branch`, `step`, `sleep`, `waitFor` and `waitForAny`. With `loose`, TypeScript and
+//                                 Python use `Promise.all`, `asyncio.gather` or a pool of threads instead. Go uses
+//                                 goroutines if the calls are steps.
 //   branch    name                Only within `together`. Scope: {name}, with the calls of a handler. → what it returns
 //   children  name jobs           → their results; jobs: [{queue data}]. The error for failed children has
 //                                 `failed`, the list of their positions.

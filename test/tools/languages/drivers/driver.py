@@ -156,7 +156,7 @@ class Within:
 
     def step(self, call_id, name, **options):
         return self.owner.step(
-            Step(name, **options) if options else name, function_of(run_scope), call_id, {}, self.owner
+            Step(name, **options) if options else name, function_of(run_scope), call_id, {"name": name}, self.owner
         )
 
     def sleep(self, _, name, duration):

@@ -73,7 +73,8 @@ function callsWithin(context: Pick<JobContext, 'signal'>): Calls {
     step: ({ name, ...options }, id) =>
       step(
         name,
-        (inner) => runScope(id, {}, { ...callsWithin(inner), step: known.step, together: known.together } as Calls),
+        (inner) =>
+          runScope(id, { name }, { ...callsWithin(inner), step: known.step, together: known.together } as Calls),
         defined(options),
       ),
     sleep: ({ name, duration = 0 }) => sleep(name, duration),

@@ -5,9 +5,11 @@ import { commands } from './commands.ts'
 import { connections } from './connections.ts'
 import { deployments } from './deployments/deployments.ts'
 import { earlierGo } from './earlier-go.ts'
+import { fallbacks } from './fallbacks.ts'
 import { jobs } from './jobs.ts'
 import { locks } from './locks.ts'
 import { messages } from './messages.ts'
+import { parallel } from './parallel.ts'
 import { refusals } from './refusals.ts'
 import { replays } from './replays.ts'
 import { room } from './room.ts'
@@ -32,6 +34,8 @@ export const quick = {
   ...replays,
   ...versions,
   ...together,
+  ...fallbacks,
+  ...parallel,
   ...messages,
   ...choices,
   ...locks,

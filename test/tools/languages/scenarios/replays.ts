@@ -91,21 +91,11 @@ export const replays: Scenarios = {
     await assert.rejects(savedStep(await worker.next(), 'card'), /declined/)
   },
 
-  async 'an error that is not saved names its step, and a handler that goes on after it gets a warning'(s) {
-    const driver = await s.start()
+  async 'an error that is not saved names its step'(s) {
     const { attempt } = await s.running({ attempts: 1 })
     await assert.rejects((await failStep(attempt, { name: 'label' }, { message: 'no paper' })).value(), /no paper/)
-    await runStep(attempt, 'fallback', 1)
-    await driver.until('the warning', () => driver.reports.find((text) => /label.*attempts/is.test(text)))
     attempt.end('rethrow')
     assertHas(await s.jobWhen('a', 'failed'), { failedStep: 'label' })
-  },
-
-  async 'a handler that succeeds after an error that is not saved gets the warning too'(s) {
-    const { attempt } = await s.running()
-    await assert.rejects((await failStep(attempt, { name: 'franking' }, { message: 'no ink' })).value(), /no ink/)
-    attempt.end('return')
-    await s.driver.until('the warning', () => s.driver.reports.find((text) => /franking.*attempts/s.test(text)))
   },
 
   async 'typescript, go: a backoff of a step without attempts holds the job'(s) {

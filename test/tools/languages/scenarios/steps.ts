@@ -14,6 +14,13 @@ export async function runStep(attempt: Scope, name: string, value: unknown): Pro
   assert.deepEqual(await step.value(), value)
 }
 
+/** The work fails with "no NAME". */
+export async function failStep(attempt: Scope, name: string, failure?: Fields): Promise<void> {
+  const step = attempt.begin('step', { name })
+  ;(await step.next()).end('fail', { message: `no ${name}`, ...failure })
+  await assert.rejects(step.value(), new RegExp(`no ${name}`))
+}
+
 /** A step whose work runs again never answers, so the work is noticed first. */
 export async function savedStep(attempt: Scope, name: string): Promise<unknown> {
   const step = attempt.begin('step', { name })
@@ -77,16 +84,31 @@ export const steps: Scenarios = {
     assertHas(await s.key(s.name), { value: 1 })
   },
 
-  async 'a result that is not JSON fails the job at once'(s) {
-    const { attempt } = await s.running()
-    await runStep(attempt, 'charge', 1)
-    const step = attempt.begin('step', { name: 'draw' })
-    ;(await step.next()).end('return', { invalid: true })
-    await assert.rejects(step.value())
-    attempt.end('rethrow')
-    const job = await s.jobWhen('a', 'failed')
-    assert.match(String(job.error), /draw/)
-    assert.equal(job.attempts, 1)
+  async 'a result that cannot be stored fails its job once, and a retry counts as risky'(s) {
+    const worker = s.work()
+    const ids: string[] = []
+    for (const [cause, outcome, changes] of [
+      ['invalid', { invalid: true }, []],
+      ['huge', { value: 'x'.repeat(1_500_000) }, []],
+      ['impossible', {}, [{ addJob: 'not a queue', data: 1 }]],
+    ] as const)
+      for (const end of ['job', 'rethrow', 'throw'] as const) {
+        const id = `${cause}-${end}`
+        await s.add(id)
+        const attempt = await worker.next()
+        const step = end === 'job' ? undefined : attempt.begin('step', { name: 'draw' })
+        const work = (await step?.next()) ?? attempt
+        if (changes.length > 0) await work.call('onFinish', { changes })
+        work.end('return', outcome)
+        if (step !== undefined) await assert.rejects(step.value(), /draw/)
+        if (end !== 'job') attempt.end(end, { message: 'another error' })
+        const job = await s.jobWhen(id, 'failed')
+        assertHas(job, { id, attempts: 1 })
+        assert.match(String(job.error), /has succeeded/, id)
+        ids.push(id)
+      }
+    const risky = await s.queue<Fields[]>('list', { filter: { state: 'failed', retryRisk: true } })
+    assert.deepEqual(risky.map(({ id }) => id).sort(), ids.sort())
   },
 
   async 'a sleep frees the slot and the group, spends no attempt, and is over in the next run'(s) {

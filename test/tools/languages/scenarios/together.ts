@@ -203,13 +203,13 @@ export const together: Scenarios = {
         },
       )
       await assert.rejects(inBranches(s, run, steerings), /no paper/)
-      await assert.rejects(savedStep(run, 'refund'), /no paper/)
     }
     await unsaved(attempt)
+    await assert.rejects(savedStep(attempt, 'refund'))
     attempt.end('return')
     const second = await worker.next()
     await unsaved(second)
-    second.end('rethrow')
+    second.end('return')
     assertHas(await s.jobWhen('a', 'failed'), { attempts: 2, failedStep: 'label' })
   },
 
@@ -218,7 +218,6 @@ export const together: Scenarios = {
     const outer = attempt.begin('step', { name: 'outer', attempts: 1 })
     const work = await outer.next()
     await assert.rejects(inBranches(s, work, [failing('label', {})]), /no label/)
-    await assert.rejects(savedStep(work, 'undo'), /no label/)
     work.end('return')
     await assert.rejects(outer.value(), /no label/)
     await runStep(attempt, 'refund', 1)
@@ -300,28 +299,5 @@ export const together: Scenarios = {
     await s.queue('update', { id: 'a', delay: 0 })
     await suspend(await newer.next(), 'children', pay('A', 'B'))
     assertHas((await children.next()).given, { data: 'A' })
-  },
-
-  async 'typescript, python: calls that overlap outside together give one warning, and their jobs continue'(s) {
-    const driver = await s.start()
-    for (const id of ['a', 'b']) {
-      await s.add(id)
-      const run = await s.work().next()
-      let first: Scope
-      const steerings = inTurn(
-        async (branch) => {
-          first = await branch.begin('step', { name: 'one' }).next()
-          branch.end('return')
-        },
-        (branch) => running('two')(branch).then(() => first.end('return')),
-      )
-      await inBranches(s, run, steerings, { loose: true })
-      run.end('return')
-      await s.jobWhen(id, 'done')
-      await s.queue('stop')
-    }
-    await driver.until('the warning', () => driver.reports[0])
-    assert.equal(driver.reports.length, 1)
-    assert.match(String(driver.reports[0]), /together.* raise the worker's `version`/)
   },
 }

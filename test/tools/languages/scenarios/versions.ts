@@ -142,21 +142,17 @@ export const versions: Scenarios = {
     }
   },
 
-  async 'a run may skip nested steps, and the fallback for an error that is not saved'(s) {
+  async 'a run may skip nested steps'(s) {
     const { worker, attempt } = await s.running()
     const outer = attempt.begin('step', { name: 'checkout' })
     const work = await outer.next()
     await runStep(work, 'charge', 1)
     work.end('return')
     await outer.value()
-    const label = attempt.begin('step', { name: 'label' })
-    ;(await label.next()).end('fail', { message: 'no paper' })
-    await assert.rejects(label.value())
-    await runStep(attempt, 'fallback', 1)
     await suspend(attempt, 'sleep', { name: 'nap', duration: 1 })
     const second = await worker.next()
     await savedStep(second, 'checkout')
-    await runStep(second, 'label', 1)
+    await second.call('sleep', { name: 'nap', duration: 1 })
     second.end('return')
     await s.jobWhen('a', 'done')
   },

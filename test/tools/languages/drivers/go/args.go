@@ -41,6 +41,7 @@ type args struct {
 	IfMatch                                              *int64
 	Again, Strict                                        *bool
 	Session, IfNoneMatch, Invalid, KeepSteps, Force      bool
+	Loose                                                bool
 	Options, Settings                                    options
 	Filter                                               raftsidecar.JobFilter
 	Job                                                  *raftsidecar.AddJob

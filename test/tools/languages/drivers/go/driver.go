@@ -140,7 +140,9 @@ func callWithin(ctx context.Context, r request) (any, error) {
 		return nil, raftsidecar.Snooze(ctx, time.Duration(a.Duration))
 	case "step":
 		options := raftsidecar.StepOptions{Attempts: a.Attempts, MinBackoff: time.Duration(a.MinBackoff), MaxBackoff: time.Duration(a.MaxBackoff)}
-		return raftsidecar.StepWith(ctx, a.Name, options, func(ctx context.Context) (any, error) { return runScope(ctx, r.ID, fields{}) })
+		return raftsidecar.StepWith(ctx, a.Name, options, func(ctx context.Context) (any, error) {
+			return runScope(ctx, r.ID, fields{"name": a.Name})
+		})
 	case "waitFor":
 		value, received, err := raftsidecar.WaitFor[any](ctx, a.Name, time.Duration(a.Timeout))
 		return fields{"received": received, "value": value}, err
@@ -161,6 +163,9 @@ func callWithin(ctx context.Context, r request) (any, error) {
 				return err
 			}
 		}
+		if a.Loose && a.Calls[0].Call == "step" {
+			return values, inGoroutines(ctx, branches)
+		}
 		return values, raftsidecar.Together(ctx, branches...)
 	case "sleep":
 		return nil, raftsidecar.Sleep(ctx, a.Name, time.Duration(a.Duration))
@@ -168,6 +173,20 @@ func callWithin(ctx context.Context, r request) (any, error) {
 		return raftsidecar.Children[any](ctx, a.Name, a.Jobs)
 	}
 	return nil, errors.New("There is no call " + r.Call)
+}
+
+// inGoroutines waits for all functions, and returns the first error.
+func inGoroutines(ctx context.Context, all []func(context.Context) error) (first error) {
+	errs := make(chan error)
+	for _, one := range all {
+		go func(one func(context.Context) error) { errs <- one(ctx) }(one)
+	}
+	for range all {
+		if err := <-errs; first == nil {
+			first = err
+		}
+	}
+	return first
 }
 
 func each[From, To any](list []From, convert func(From) To) []To {
