@@ -6,6 +6,7 @@ package raftsidecar
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 )
 
@@ -122,6 +123,19 @@ func (a *attempt) outcomeOf(own *scope, result any, err error) *outcome {
 	if !a.is(attemptOpen) {
 		return nil
 	}
+	// Any other outcome would repeat the work of that step, or hide that the later steps were refused.
+	if refused := a.steps.refusedResult; refused != nil {
+		a.report(refused.err)
+		failure := unstorable(fmt.Sprintf("The work of the step %q has succeeded, so a retry would repeat it. %v", refused.step, refused.err))
+		failure.step = refused.step
+		return failure
+	}
+	if stop := a.steps.stop; stop != nil {
+		if stop.cause != nil {
+			a.report(stop.cause.err)
+		}
+		return a.outcomeOfStop(stop)
+	}
 	if suspension != nil {
 		return suspension
 	}
@@ -129,13 +143,12 @@ func (a *attempt) outcomeOf(own *scope, result any, err error) *outcome {
 		a.report(err)
 		return a.failureOf(err)
 	}
-	own.warnIfUnsaved()
 	text, problem := encode(result)
 	if problem == nil {
 		problem = own.changes.list.err
 	}
 	if problem != nil {
-		failure := unstorable("its result or a change of OnFinish is not JSON: " + problem.Message)
+		failure := unstorable("The handler has succeeded, but its result or a change of OnFinish is not JSON: " + problem.Message)
 		a.report(errors.New(failure.error))
 		return failure
 	}

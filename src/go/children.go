@@ -59,7 +59,7 @@ func (e *ChildrenError) Error() string {
 // the results of the successful children are still there. Every run must give the same list, but a job of an older
 // Version keeps the children that it has. A child cannot have an ID or a unique key.
 func Children[Result any](ctx context.Context, name string, jobs []AddJob) (results []Result, err error) {
-	own, err := enterScope(ctx, "Children")
+	own, err := enterScope(ctx, "Children", name)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 	// A list that differs from the saved one holds the job, because another worker's code may make the right list.
 	advice := "Make the list from the job's data or from a step. If a release has changed it, raise the worker's `Version`"
 	otherList := func(earlier string) error {
-		return c.mistaken(c.noteUnsaved(step, invalid("Cannot wait for %s: an earlier attempt had %s. %s", what, earlier, advice)))
+		return c.mistaken(invalid("Cannot wait for %s: an earlier attempt had %s. %s", what, earlier, advice))
 	}
 	earlier, waiting := a.recordOf(childListPrefix, step), wait{Kind: WaitChildren, Name: step}
 	count, difference := len(jobs), ""
@@ -119,7 +119,9 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 	if difference != "" && a.version >= a.worker.version {
 		return nil, otherList(difference)
 	}
-	c.made("children", step)
+	if err := c.made("children", step); err != nil {
+		return nil, err
+	}
 	if earlier != nil && a.isOpen(waiting) {
 		return nil, c.addWait(waiting)
 	}
@@ -210,7 +212,7 @@ func childListOf(jobs []AddJob) (*record, *Error) {
 // matches, because each language writes JSON differently.
 func isSameList(saved, own string, jobs []AddJob) bool {
 	if strings.HasPrefix(saved, unsortedListTag) {
-		hash, _ := hashOf(jobs, encode)
+		hash, _ := hashOf(jobs, marshal)
 		return saved == unsortedListTag+hash
 	}
 	return saved == own || !strings.HasPrefix(saved, listTag)
@@ -231,7 +233,7 @@ func hashOf(jobs []AddJob, textOf func(any) ([]byte, *Error)) (string, *Error) {
 
 // withSortedKeys encodes data as JSON with sorted keys, so that the order of fields does not change a hash.
 func withSortedKeys(data any) ([]byte, *Error) {
-	text, problem := encode(data)
+	text, problem := marshal(data)
 	if problem != nil {
 		return nil, problem
 	}
@@ -239,7 +241,7 @@ func withSortedKeys(data any) ([]byte, *Error) {
 	if problem := decode("the data of a child", text, &plain); problem != nil {
 		return nil, problem
 	}
-	return encode(plain)
+	return marshal(plain)
 }
 
 // addChildren adds the step's child jobs in transactions, except those whose position is in isKnown.

@@ -160,7 +160,8 @@ var asSinceGo122 = strings.NewReplacer(`\\`, `\\`, `\u0008`, `\b`, `\u000c`, `\f
 
 // textOf gives null for a result without a JSON form. The command counts as applied.
 func (d *delivery) textOf(result any) json.RawMessage {
-	text, err := encode(result)
+	// A refusal by encode would make the result differ from that of an instance with an earlier library.
+	text, err := marshal(result)
 	if err != nil {
 		d.report(err, nil)
 		return json.RawMessage("null")

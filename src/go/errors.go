@@ -38,26 +38,25 @@ const (
 
 // Codes of the client.
 const (
-	ErrCallsOverlap     Code = "calls-overlap" // A warning: steps or waits run in parallel without Together.
-	ErrClosed           Code = "client-closed"
-	ErrFollowUpDropped  Code = "follow-up-dropped"
-	ErrHandlerLingers   Code = "handler-lingers"
-	ErrInterrupted      Code = "interrupted" // The context has ended. The error also wraps that of the context.
-	ErrInvalidArgument  Code = "invalid-argument"
-	ErrJobCancelled     Code = "job-cancelled"
-	ErrJobFailed        Code = "job-failed"
-	ErrJobHeld          Code = "job-held" // The handler has left the path of its job, or made an invalid call.
-	ErrJobPending       Code = "job-pending"
-	ErrJobSuspended     Code = "job-suspended"
-	ErrJobTimedOut      Code = "job-timed-out"
-	ErrLockLost         Code = "lock-lost"
-	ErrMalformedAnswer  Code = "malformed-answer"
-	ErrNoAnswer         Code = "no-answer"
-	ErrOuterContext     Code = "outer-context" // A warning: OnFinish may have got the wrong context.
-	ErrStepErrorUnsaved Code = "step-error-unsaved"
-	ErrUnreachable      Code = "unreachable"
-	ErrWorkerStopped    Code = "worker-stopped"
-	ErrWrongType        Code = "wrong-type" // A stored value does not fit the type that should receive it.
+	ErrCallsOverlap    Code = "calls-overlap" // A warning: steps or waits run in parallel without Together.
+	ErrClosed          Code = "client-closed"
+	ErrFollowUpDropped Code = "follow-up-dropped"
+	ErrHandlerLingers  Code = "handler-lingers"
+	ErrInterrupted     Code = "interrupted" // The context has ended. The error also wraps that of the context.
+	ErrInvalidArgument Code = "invalid-argument"
+	ErrJobCancelled    Code = "job-cancelled"
+	ErrJobFailed       Code = "job-failed"
+	ErrJobHeld         Code = "job-held" // The handler has left the path of its job, or made an invalid call.
+	ErrJobPending      Code = "job-pending"
+	ErrJobSuspended    Code = "job-suspended"
+	ErrJobTimedOut     Code = "job-timed-out"
+	ErrLockLost        Code = "lock-lost"
+	ErrMalformedAnswer Code = "malformed-answer"
+	ErrNoAnswer        Code = "no-answer"
+	ErrOuterContext    Code = "outer-context" // A warning: OnFinish may have got the wrong context.
+	ErrUnreachable     Code = "unreachable"
+	ErrWorkerStopped   Code = "worker-stopped"
+	ErrWrongType       Code = "wrong-type" // A stored value does not fit the type that should receive it.
 )
 
 // Outcome says what became of a write, over all its attempts. It is empty when nothing was proposed.

@@ -131,6 +131,9 @@ func (around Around) wrap(handler RawHandler) RawHandler {
 						return err
 					})
 				})
+				if cause := scopeOf(outer).attempt.errorOfStop(); cause != nil {
+					return cause
+				}
 				// Logs and metrics must not count a sleep as a failure. A hold ends the context only after the other steps.
 				if reason := Reason(outer); errors.Is(reason, ErrJobSuspended) || reason == nil && is(err, ErrJobSuspended) {
 					return nil

@@ -48,13 +48,17 @@ func (a *attempt) hold(hold Hold, advice string) {
 	if a.endError() != nil {
 		return
 	}
-	steps.suspension = hold.suspension()
-	steps.holdError = suspendedError(steps.suspension.what)
-	steps.missing.clear()
-	a.abortIfHeld()
+	a.stopRun(hold.suspension())
 	steps.mutex.Unlock()
 	defer steps.mutex.Lock()
 	a.report(newError(ErrJobHeld, "The job is held, because %s. %s", hold.Reason, advice))
+}
+
+// stopRun makes further steps and waits fail, and lets the steps in progress end. The caller holds the steps' mutex.
+func (a *attempt) stopRun(suspension *outcome) {
+	a.steps.suspension, a.steps.holdError = suspension, suspendedError(suspension.what)
+	a.steps.missing.clear()
+	a.abortIfHeld()
 }
 
 // abortIfHeld ends the attempt of a held job once no step is running. Aborting earlier would repeat those steps after
@@ -86,13 +90,13 @@ func (c *stepCall) mistaken(err error) error {
 	}
 	c.spoilWork()
 	a.hold(hold, "The job continues when a corrected release runs it")
-	if c.work != nil && a.steps.holdError != nil {
+	if c.work != nil && a.steps.holdError != nil && a.steps.stop == nil {
 		a.worker.spoiled.add(a, a.steps.suspension)
 	}
 	return a.endError()
 }
 
-// spoilWork marks the enclosing step as having made an invalid call. That step's result is then not saved, even if its
+// spoilWork marks the enclosing step as having ended the run. That step's result is then not saved, even if its
 // function ignores the call's error. The caller holds the steps' mutex.
 func (c *stepCall) spoilWork() {
 	if c.work != nil {
@@ -100,7 +104,7 @@ func (c *stepCall) spoilWork() {
 	}
 }
 
-// errorIfSpoiled returns the error that ends the run if the step's function has made an invalid call. Otherwise it
+// errorIfSpoiled returns the error that ends the run if a call of the step's function has caused that. Otherwise it
 // returns nil.
 func (c *stepCall) errorIfSpoiled(work *scope) error {
 	c.attempt.steps.mutex.Lock()

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"strconv"
 	"time"
 	"unicode/utf8"
@@ -151,8 +152,22 @@ func quote(value string) []byte {
 	return append(append(append(make([]byte, 0, len(value)+2), '"'), value...), '"')
 }
 
-// encode returns one line. It does not escape HTML, which would make stored values longer.
-func encode(value any) (text []byte, failure *Error) {
+// encode is like marshal, and refuses a value whose contents the JSON would lack.
+func encode(value any) ([]byte, *Error) {
+	text, failure := marshal(value)
+	if !bytes.Contains(text, []byte("{}")) {
+		return text, failure
+	}
+	if hidden := hiddenIn(reflect.ValueOf(value)); hidden != nil {
+		const format = "Cannot send a value of the type %v, because it has no exported field, and would become {}: " +
+			"use a map or a slice, or give the type a MarshalJSON"
+		return nil, invalid(format, hidden)
+	}
+	return text, nil
+}
+
+// marshal returns one line. It does not escape HTML, which would make stored values longer.
+func marshal(value any) (text []byte, failure *Error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			failure = invalid("Cannot send a value of the type %T: its MarshalJSON panics: %v", value, reason)

@@ -157,11 +157,15 @@ func (m *missingCalls) first() (first callKey) {
 	return first
 }
 
-// made records that this run has made a valid call, which is then no longer missing.
-func (c *stepCall) made(kind, name string) {
+// made records that this run has made a valid call, which is then no longer missing. It returns an error if the
+// call may not follow an unsaved error.
+func (c *stepCall) made(kind, name string) error {
 	steps, key := &c.attempt.steps, callKey{kind, name}
 	steps.mutex.Lock()
 	defer steps.mutex.Unlock()
+	if err := c.followCaught(name); err != nil {
+		return err
+	}
 	c.calls = append(c.calls, key)
 	if kind == "wait" && c.isSure() {
 		steps.path.sureWaits = append(steps.path.sureWaits, name)
@@ -175,6 +179,7 @@ func (c *stepCall) made(kind, name string) {
 		steps.missing.dropForked()
 	}
 	steps.missing.releaseIfNone()
+	return nil
 }
 
 // admit blocks a new step until the run has repeated the calls of earlier runs. It returns nil if the step may begin.

@@ -47,10 +47,13 @@ type outcome struct {
 	// step or Children call that a retry of the job runs again.
 	step, failedStep string
 	deleteMeta       []string
+	// isWorkDone says that only the result was refused, so a retry would repeat the work.
+	isWorkDone bool
 
 	// Fields for outcomeSuspended. `what` names the cause in error messages, such as "the snooze".
-	what  string
-	write func(*object)
+	what           string
+	write          func(*object)
+	resetsAttempts bool
 
 	// plain is a simpler outcome that also suspends the job. It is sent if the sidecar refuses this outcome. If plain
 	// is nil, a refusal fails the job.
@@ -79,9 +82,11 @@ func (o *outcome) transactionOf(key attemptKey) *object {
 		finish.maybeString("retryIn", o.retryIn)
 		finish.maybeString("step", o.step)
 		finish.maybeString("failedStep", o.failedStep)
+		finish.maybeTrue("workDone", o.isWorkDone)
 		writeMeta(&finish, nil, o.deleteMeta)
 	case outcomeSuspended:
 		o.write(&finish)
+		finish.maybeTrue("resetAttempts", o.resetsAttempts)
 	case outcomeReleased:
 		finish.bool("release", true)
 	}
@@ -141,7 +146,10 @@ func (o *outcome) replacement(refusal *Error) *outcome {
 	case o.kind == outcomeReleased:
 		return nil
 	case o.kind == outcomeDone:
-		return unstorable("the sidecar refused its outcome (change 1 is the result): " + refusal.Message)
+		return unstorable("The handler has succeeded, but the sidecar refused its outcome (change 1 is the result): " + refusal.Message)
+	// A node of release 0.12 knows neither field.
+	case (o.isWorkDone || o.resetsAttempts) && refusal.isInvalid():
+		simpler.isWorkDone, simpler.resetsAttempts = false, false
 	case o.plain != nil:
 		return o.plain
 	case o.kind == outcomeSuspended:
@@ -163,10 +171,12 @@ func (o *outcome) replacement(refusal *Error) *outcome {
 	return &simpler
 }
 
-// unstorable returns a permanent failure for a successful handler whose result cannot be stored. Another attempt would
+// unstorable returns a permanent failure for successful work whose result cannot be stored. Another attempt would
 // repeat the work, and end the same way.
-func unstorable(reason string) *outcome {
-	return failureOf(Permanent(errors.New("The handler has succeeded, but " + reason)))
+func unstorable(message string) *outcome {
+	failure := failureOf(Permanent(errors.New(message)))
+	failure.isWorkDone = true
+	return failure
 }
 
 // keptBecause returns err with a note that the worker keeps resending `what` until the cluster accepts it.

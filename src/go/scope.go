@@ -24,9 +24,11 @@ type scope struct {
 	// step names the step whose function this scope runs in. It is empty outside a step.
 	step string
 	// branch is the context of a branch of Together, or nil outside a branch. The context ends when the branch begins
-	// to wait. `outer` is the state of the code that called Together.
+	// to wait. `outer` is the state in the context that Together has got.
 	branch *abortable
 	outer  *scope
+	// parent is the state of the code that called Together. It differs from `outer` if that code passed an outer context.
+	parent *scope
 	// enclosingWork is the state of the step function in which this code runs, or nil outside a step. It is set even if
 	// that function has passed the handler's context to Together.
 	enclosingWork *scope
@@ -36,8 +38,6 @@ type scope struct {
 	// waiting is the ErrJobSuspended of a wait that this code or one of its branches has begun. Later calls return it
 	// too, so that code that mistakes the wait for a failure starts no step.
 	waiting *Error
-	// unsavedStep is the last step whose error was not saved.
-	unsavedStep string
 	// undoable has the meta entries of the step failures that this branch has seen since its last step or wait. A retry
 	// of the job may delete these entries, to run those steps again.
 	undoable []string
@@ -46,11 +46,15 @@ type scope struct {
 	claims, openCalls int
 	// calls has the steps and waits that this scope has made, and those of its finished branches.
 	calls []callKey
-	// workInterruption is the error that ended a branch of Together inside this step's function without being saved.
-	// The step fails with it, even if its function ignores the error.
+	// workInterruption is an unsaved error that has ended a branch of Together inside this step's function, or that a
+	// new call has followed. The step fails with it, even if its function ignores the error. After such a call,
+	// `refusal` is the error of all further calls.
 	workInterruption error
-	// isSpoiled says that this step's function has made an invalid call, so its result must not be saved.
+	refusal          *Error
+	// isSpoiled says that a call of this step's function has ended the run, so its outcome must not be saved.
 	isSpoiled bool
+	// isLastTry says that nothing repeats this step's function if it fails.
+	isLastTry bool
 	// These fields detect a race between the handler and goroutines that it has started: see sure_calls.go. forkedCalls
 	// counts those goroutines' calls in progress. callsAfterFork counts the handler's calls in progress that began
 	// after a goroutine's call.
@@ -63,8 +67,9 @@ type stepCall struct {
 	*scope
 	ctx context.Context
 	// name is the name of the step or wait. It stays empty until the name has passed validation.
-	name   string
-	origin origin
+	name      string
+	origin    origin
+	goroutine string
 	// direct is the calling goroutine, if that is the goroutine of the handler or of a branch of Together. `work` is
 	// the state of the step function that makes this call, or nil outside a step.
 	direct *directGoroutine
@@ -82,14 +87,16 @@ type steps struct {
 	running []runningWork
 	path    runPath
 	missing missingCalls
-	// holdError is the error that steps and waits return once the job is held, which means that it cannot continue.
+	// holdError is the error that steps and waits return once the job is held, or `stop` has ended the run.
 	holdError *Error
+	stop      *runStop
 	// pinning guards savedPin, the saved record of the job's workflow version. Lock pinning before `mutex`.
 	pinning  sync.Mutex
 	savedPin pin
 	// lastNumber is the highest sequence number of a finished step or wait. It is 0 until takeNumber first runs.
 	lastNumber int64
 	unsaved    []unsavedError
+	caught     []*caughtError
 	// undoable has the meta entries of the step failures that a retry may delete, because no later call relies on them.
 	// The key names the step whose function got the failures, and is empty for the handler.
 	undoable map[string][]string
@@ -99,6 +106,8 @@ type steps struct {
 	// unsavable is the error of a step that ran, but could not be saved. Later calls get it too, so that they do not
 	// compensate that step as if it had failed.
 	unsavable error
+	// refusedResult is set if such a step has succeeded. It fails the job, whatever the handler does.
+	refusedResult *unsavedError
 	// interruption is the error that ended a branch of Together without being saved. It fails the attempt, and no
 	// further step may begin.
 	interruption error
@@ -123,7 +132,7 @@ func scopeOf(ctx context.Context) *scope {
 
 // enterScope begins a step, a wait or Together, unless the run may not continue. The call counts as in progress until
 // `leave`.
-func enterScope(ctx context.Context, call string) (*stepCall, error) {
+func enterScope(ctx context.Context, call, name string) (*stepCall, error) {
 	own := scopeOf(ctx)
 	if own == nil {
 		return nil, invalid("Cannot call %s outside a job: give it the context of the handler", call)
@@ -149,7 +158,11 @@ func enterScope(ctx context.Context, call string) (*stepCall, error) {
 	if steps.holdError != nil && (c.work == nil || c.work.isSpoiled) {
 		return nil, steps.holdError
 	}
-	if err := Reason(ctx); err != nil {
+	if c.work != nil && c.work.refusal != nil {
+		return nil, c.work.refusal
+	}
+	// A step passes an expired deadline. It then replays, or fails like a step whose work has taken too long.
+	if err := Reason(ctx); err != nil && (call != "Step" || err != context.DeadlineExceeded) {
 		steps.path.mayDiffer = steps.path.mayDiffer || !allowsWait(err) && c.origin != originNested
 		if own.branch != nil && c.origin == originDirect {
 			own.attempt.noteCancellation(ctx)
@@ -159,6 +172,9 @@ func enterScope(ctx context.Context, call string) (*stepCall, error) {
 	// After a branch has ended with an unsaved error, only Snooze is allowed. A snooze is safe, because the next run
 	// repeats the failed step.
 	if err := *c.interruption(); err != nil && call != "Snooze" {
+		if caught := c.caughtBefore(); len(caught) > 0 {
+			return nil, c.stopAfter(caught, name)
+		}
 		return nil, err
 	}
 	if own.waiting != nil {
@@ -300,7 +316,7 @@ func (s *scope) closeAttempt(err error) *outcome {
 // Snooze ends the attempt, which does not count against the job's attempts. The job keeps its place in its group, and
 // runs again after `duration`. The handler must return Snooze's error, which is never nil.
 func Snooze(ctx context.Context, duration time.Duration) error {
-	own, err := enterScope(ctx, "Snooze")
+	own, err := enterScope(ctx, "Snooze", "")
 	if err != nil {
 		return err
 	}

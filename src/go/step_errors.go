@@ -186,30 +186,6 @@ func (a *attempt) finalFailureIn(err error) *StepError {
 	return nil
 }
 
-// noteUnsaved records that the step has failed without saving its error, and returns err unchanged.
-func (s *scope) noteUnsaved(step string, err error) error {
-	steps := &s.attempt.steps
-	steps.mutex.Lock()
-	defer steps.mutex.Unlock()
-	s.unsavedStep, steps.unsaved = step, append(steps.unsaved, unsavedError{step, err})
-	return err
-}
-
-// warnIfUnsaved warns if the handler continues after a step's error that was not saved. A later run may then take
-// another path.
-func (s *scope) warnIfUnsaved() {
-	a := s.attempt
-	a.steps.mutex.Lock()
-	step := s.unsavedStep
-	s.unsavedStep = ""
-	a.steps.mutex.Unlock()
-	if step != "" && a.worker.isFirstWarning(ErrStepErrorUnsaved, step) {
-		const format = "The handler continues after an error of the step %q that is not saved. A later run repeats the step, " +
-			"and may take another path: give the step attempts with StepWith (1 will do), so that its failure is saved"
-		a.report(newError(ErrStepErrorUnsaved, format, step))
-	}
-}
-
 // isFirstWarning says whether the worker has not yet given this warning for this step, and records it. Digits are
 // ignored, so the steps of a loop warn once.
 func (w *Worker) isFirstWarning(code Code, step string) bool {
@@ -238,7 +214,8 @@ func (a *attempt) unsavedStepOf(err error) string {
 	_, hasPanicked := as[*PanicError](err)
 	// Search from the newest error, because several steps may have returned the same value, such as io.EOF.
 	for at := len(a.steps.unsaved) - 1; at >= 0; at-- {
-		if one := a.steps.unsaved[at]; is(err, one.err) || hasPanicked && one.err == errPanicked {
+		one := a.steps.unsaved[at]
+		if _, isPanic := one.err.(*PanicError); is(err, one.err) || hasPanicked && isPanic {
 			return one.step
 		}
 	}

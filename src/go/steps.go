@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"runtime/debug"
 	"strings"
 	"time"
 	"unicode"
@@ -53,6 +54,9 @@ func (o StepOptions) pauseAfter(tries int, err error) time.Duration {
 // Step runs the work at least once, and saves its result. Later attempts get the saved result instead. The result is
 // encoded as JSON and decoded again, even in the first run. An error of the work is saved only if it is Permanent. The
 // changes that the work gives to OnFinish happen exactly once, when the step is saved.
+//
+// A new step or wait after an unsaved error does not begin: the attempt fails, so that the step is tried again. After
+// the last attempt, the error is saved, and the handler runs again with a *StepError and all its attempts.
 func Step[Value any](ctx context.Context, name string, work func(context.Context) (Value, error)) (Value, error) {
 	return StepWith(ctx, name, StepOptions{}, work)
 }
@@ -61,17 +65,12 @@ func Step[Value any](ctx context.Context, name string, work func(context.Context
 // so the handler must return its error. Use StepWith for each step whose failure the handler deals with, and test for a
 // *StepError.
 func StepWith[Value any](ctx context.Context, name string, options StepOptions, work func(context.Context) (Value, error)) (value Value, err error) {
-	own, err := enterScope(ctx, "Step")
+	own, err := enterScope(ctx, "Step", name)
 	if err != nil {
 		return value, err
 	}
 	err = errPanicked
-	defer func() {
-		if err == errPanicked {
-			own.noteUnsaved(name, err)
-		}
-		err = own.leave(err)
-	}()
+	defer func() { err = own.leave(err) }()
 	result, err := own.runStep(ctx, name, options, func(ctx context.Context) (any, error) { return work(ctx) })
 	if err == nil {
 		err = decode(fmt.Sprintf("the result of the step %q", name), result, &value).orNil()
@@ -94,7 +93,9 @@ func (c *stepCall) runStep(ctx context.Context, name string, options StepOptions
 		return nil, mistake("Cannot repeat the step %q within the step %q: give the attempts to the outer step", name, c.step)
 	}
 	name = a.nameFor("step", name)
-	c.made("step", name)
+	if err := c.made("step", name); err != nil {
+		return nil, err
+	}
 	if saved := a.recordOf(successPrefix, name); saved != nil {
 		return saved.Result, nil
 	}
@@ -107,15 +108,19 @@ func (c *stepCall) runStep(ctx context.Context, name string, options StepOptions
 	if err := c.admit(name); err != nil {
 		return nil, err
 	}
-	if err := c.awaitSession(name); err != nil {
+	if err := c.awaitSession(); err != nil {
 		return nil, err
+	}
+	// After the deadline of the call, the work would fail at once, and spend a try.
+	if ctx.Err() == context.DeadlineExceeded {
+		return nil, c.noteCaught(name, time.Now(), Reason(ctx), options.Attempts > 0)
 	}
 	return c.try(ctx, name, options, work)
 }
 
 // awaitSession blocks while the session is not confirmed, because the job may then have been cancelled or passed on
 // long ago. The node sends such news before the next confirmation.
-func (c *stepCall) awaitSession(name string) error {
+func (c *stepCall) awaitSession() error {
 	a, session := c.attempt, c.attempt.all.session
 	session.mutex.Lock()
 	mustWait := !session.validity.isValid()
@@ -126,9 +131,8 @@ func (c *stepCall) awaitSession(name string) error {
 	if err := Reason(a.ctx); err != nil || !mustWait {
 		return err
 	}
-	// If the deadline of the call has passed meanwhile, the work would fail at once, and be saved as a failed step.
 	if c.ctx.Err() == context.DeadlineExceeded {
-		return c.noteUnsaved(name, Reason(c.ctx))
+		return nil
 	}
 	return Reason(c.ctx)
 }
@@ -136,8 +140,12 @@ func (c *stepCall) awaitSession(name string) error {
 // try runs the step's function once, and saves its result or failure.
 func (c *stepCall) try(ctx context.Context, name string, options StepOptions, work func(context.Context) (any, error)) (json.RawMessage, error) {
 	a, start := c.attempt, time.Now()
-	inner := &scope{attempt: a, step: name, changes: &finishChanges{}}
+	earlier := a.recordOf(triesPrefix, name)
+	inner := &scope{attempt: a, step: name, changes: &finishChanges{}, isLastTry: c.isLastAttempt()}
 	inner.enclosingWork = inner
+	if options.Attempts > 0 {
+		inner.isLastTry = historyOf(earlier, start).Attempts >= options.Attempts
+	}
 	var result any
 	run := func() (err error) {
 		result, err = inner.runWork(ctx, work)
@@ -147,22 +155,21 @@ func (c *stepCall) try(ctx context.Context, name string, options StepOptions, wo
 	if options.Attempts > 0 {
 		err = protect(run)
 	} else {
-		err = run()
+		err = c.passPanic(inner, start, run)
 	}
 	if err := c.errorIfSpoiled(inner); err != nil {
 		return nil, err
 	}
 	a.steps.mutex.Lock()
-	if err == nil {
+	if err == nil || inner.refusal != nil {
 		err = inner.workInterruption
 	}
 	a.steps.mutex.Unlock()
-	own := historyOf(a.recordOf(triesPrefix, name), start)
+	own := historyOf(earlier, start)
 	c.mark(&own)
 	isPermanent := err != nil && (retryInOf(err) == Never || a.finalFailureIn(err) != nil)
 	switch {
 	case err == nil:
-		inner.warnIfUnsaved()
 		var problem *Error
 		own.Result, problem = encode(result)
 		inner.changes.list.fail(problem)
@@ -170,12 +177,12 @@ func (c *stepCall) try(ctx context.Context, name string, options StepOptions, wo
 			own.Attempts = 0
 		}
 		return own.Result, c.saveStep(successPrefix, name, &own, &inner.changes.list)
-	// Do not save an error that a cancellation, a suspension or a misuse may have caused, because it says nothing about
-	// the step. Check the maxRun deadline too, because a connection may notice it before the context does.
-	case a.ctx.Err() != nil || a.endsWithin(0) || ctx.Err() == context.Canceled || is(err, ErrJobSuspended) || isMistake(err):
+	// Do not save an error that the end of the run or a misuse may have caused, because it says nothing about the
+	// step. Check the maxRun deadline too, because a connection may notice it before the context does.
+	case a.ctx.Err() != nil || a.endsWithin(0) || is(err, ErrJobSuspended) || isMistake(err):
 		return nil, err
-	case options.Attempts == 0 && !isPermanent:
-		return nil, c.noteUnsaved(name, err)
+	case options.Attempts == 0 && !isPermanent || ctx.Err() == context.Canceled:
+		return nil, c.noteCaught(name, start, err, options.Attempts > 0 || isPermanent)
 	}
 	own.Error = errorRecordOf(err)
 	if own.Attempts < options.Attempts && !isPermanent {
@@ -191,6 +198,42 @@ func (c *stepCall) try(ctx context.Context, name string, options StepOptions, wo
 	return nil, c.finalError(name, own.Error)
 }
 
+// passPanic runs the function of a step without attempts. Its panic reaches the handler, which may recover from it or
+// have deferred a step. The exception is a function that was stopped, because its outcome does not count.
+func (c *stepCall) passPanic(inner *scope, start time.Time, run func() error) (err error) {
+	hasReturned := false
+	defer func() {
+		if hasReturned {
+			return
+		}
+		value := recover()
+		err = &PanicError{Value: value, Stack: string(debug.Stack())}
+		c.attempt.steps.mutex.Lock()
+		isStopped := inner.isSpoiled || inner.refusal != nil
+		c.attempt.steps.mutex.Unlock()
+		// The value is nil for runtime.Goexit, which continues without help.
+		if !isStopped && value != nil {
+			c.noteCaught(inner.step, start, err, false)
+			panic(value)
+		}
+	}()
+	err = run()
+	hasReturned = true
+	return err
+}
+
+// outdatedBy returns the meta entries to delete when the step's outcome is saved. The caller holds the steps' mutex.
+func (a *attempt) outdatedBy(prefix, name string) (entries []string) {
+	if a.job.Meta[triesPrefix+name] != nil {
+		entries = append(entries, triesPrefix+name)
+	}
+	// Delete the saved failures of nested steps, so that a retry of this step runs them again too.
+	if prefix == failurePrefix {
+		entries = append(entries, a.steps.undoable[name]...)
+	}
+	return entries
+}
+
 // saveStep writes the step's record to the job's meta, in one transaction with the `further` changes. `prefix` says
 // whether the record is a success, a final failure or a failed try.
 func (s *scope) saveStep(prefix, name string, own *record, further *changeList) error {
@@ -199,15 +242,8 @@ func (s *scope) saveStep(prefix, name string, own *record, further *changeList) 
 	if prefix != triesPrefix {
 		// This condition fails if an earlier copy of the request has saved the step, so a repeat changes nothing.
 		conditions = append(conditions, JobIs{Queue: a.key.Queue, ID: a.key.ID, LacksMeta: prefix + name})
-		if a.job.Meta[triesPrefix+name] != nil {
-			deleted = append(deleted, triesPrefix+name)
-		}
 		a.steps.mutex.Lock()
-		own.N = a.takeNumber()
-		// Delete the saved failures of nested steps, so that a retry of this step runs them again too.
-		if prefix == failurePrefix {
-			deleted = append(deleted, a.steps.undoable[name]...)
-		}
+		own.N, deleted = a.takeNumber(), a.outdatedBy(prefix, name)
 		a.steps.mutex.Unlock()
 	}
 	write := func() error {
@@ -225,6 +261,9 @@ func (s *scope) saveStep(prefix, name string, own *record, further *changeList) 
 		a.steps.mutex.Lock()
 		defer a.steps.mutex.Unlock()
 		a.steps.unsavable, a.steps.unsaved = err, append(a.steps.unsaved, unsavedError{name, err})
+		if prefix == successPrefix && a.steps.refusedResult == nil {
+			a.steps.refusedResult = &unsavedError{name, err}
+		}
 	}
 	return err
 }
@@ -249,7 +288,6 @@ func (c *stepCall) claim(call, name string) error {
 	if call != "Step" && c.step != "" {
 		return mistake("%s within the step %q: call it before or after the step", cannot, c.step)
 	}
-	c.warnIfUnsaved()
 	steps.mutex.Lock()
 	defer steps.mutex.Unlock()
 	if steps.names[name] {

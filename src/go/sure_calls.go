@@ -47,6 +47,8 @@ type directGoroutine struct {
 	// branchID is the same in every run: "/0.2" is the third branch of the first Together. The handler's is empty.
 	branchID  string
 	togethers int
+	// scope is that of the branch. It is nil for the handler.
+	scope *scope
 }
 
 // branchID returns the id of the Together branch that makes this call. It is empty for any other caller.
@@ -81,7 +83,7 @@ func isGoroutineOfHandler() bool {
 // caller holds the steps' mutex, as for the methods below.
 func (s *scope) newCall(ctx context.Context, goroutine string) *stepCall {
 	a, path := s.attempt, &s.attempt.steps.path
-	c := &stepCall{scope: s, ctx: ctx, work: s.enclosingWork, origin: originForked}
+	c := &stepCall{scope: s, ctx: ctx, goroutine: goroutine, work: s.enclosingWork, origin: originForked}
 	for _, work := range a.steps.running {
 		if work.goroutine == goroutine {
 			c.work = work.inner

@@ -14,31 +14,31 @@ import (
 // so run a step that you cannot undo after Together.
 //
 // If a branch returns an error of a step that is not saved, the attempt fails, and no further step begins.
-// Within the work of a step, that work fails instead.
+// Within the work of a step, that work fails instead. A fallback after Together begins as it does after Step.
 // Every run gets the same outcomes, but in any order, so do not let the first one decide anything.
 func Together(ctx context.Context, branches ...func(context.Context) error) (err error) {
-	own, err := enterScope(ctx, "Together")
+	own, err := enterScope(ctx, "Together", "Together")
 	if err != nil {
 		return err
 	}
 	defer func() { err = own.leave(err) }()
-	own.warnIfUnsaved()
 	mutex := &own.attempt.steps.mutex
 	errs, places, scopes := make([]error, len(branches)), make([]int, len(branches)), make([]*scope, len(branches))
 	mutex.Lock()
 	claims := own.claimsAround()
 	for at := range places {
 		places[at] = at
-		scopes[at] = &scope{attempt: own.attempt, step: own.step, branch: newAbortable(ctx), outer: own.scope, enclosingWork: own.work, changes: own.changes}
+		scopes[at] = &scope{
+			attempt: own.attempt, step: own.step, branch: newAbortable(ctx), changes: own.changes,
+			outer: own.scope, parent: own.caller(), enclosingWork: own.work,
+		}
 	}
 	mutex.Unlock()
 	ids := own.beginBranches(len(branches))
 	inParallel(places, func(at int) {
 		inner := scopes[at]
 		defer inner.branch.cancel()
-		if errs[at] = own.runBranch(ids[at], inner, branches[at]); errs[at] == nil {
-			inner.warnIfUnsaved()
-		}
+		errs[at] = own.runBranch(ids[at], inner, branches[at])
 		mutex.Lock()
 		defer mutex.Unlock()
 		own.interruptIfUnsaved(inner, errs[at], scopes)
@@ -55,6 +55,7 @@ func Together(ctx context.Context, branches ...func(context.Context) error) (err
 	own.keepUndoable(scopes)
 	own.undoAllOrNone(scopes, errs)
 	awaited, err := own.join(scopes, errs)
+	own.adoptCaught(scopes)
 	mutex.Unlock()
 	if awaited != "" && own.branch == nil {
 		if ended := own.awaitMissing(awaited); ended != nil {
@@ -104,7 +105,12 @@ func (s *scope) undoableStepOf(err error) string {
 // mayNotRepeat says whether the error that has ended this branch is unsaved, so that the next run may not get it. The
 // caller holds the steps' mutex.
 func (s *scope) mayNotRepeat(err error) bool {
-	return s.unsavedStep != "" || s.attempt.unsavedStepOf(err) != "" || isMistake(err)
+	for _, one := range s.attempt.steps.caught {
+		if one.owner == s && !one.isFinal && !one.isCancelled {
+			return true
+		}
+	}
+	return s.attempt.unsavedStepOf(err) != "" || isMistake(err)
 }
 
 // join combines the errors of the branches into the error of Together. If Together must wait, `awaited` names the wait.
@@ -119,9 +125,6 @@ func (c *stepCall) join(branches []*scope, errs []error) (awaited string, _ erro
 		// If a branch has begun a wait, that wait is its outcome, whatever the branch has returned.
 		if inner.waiting != nil {
 			err, awaited = inner.waiting, steps.waits[0].Name
-		}
-		if inner.unsavedStep != "" {
-			c.unsavedStep = inner.unsavedStep
 		}
 		if !allowsWait(err) {
 			hasPassed = hasPassed || c.waiting != nil && a.hasPassed(inner, branches)
@@ -158,7 +161,11 @@ func (c *stepCall) interruptIfUnsaved(inner *scope, err error, branches []*scope
 	if allowsWait(err) || inner.waiting != nil || *interruption != nil {
 		return
 	}
-	if !inner.mayNotRepeat(err) || a.hasPassed(inner, branches) {
+	if !inner.mayNotRepeat(err) {
+		return
+	}
+	if a.hasPassed(inner, branches) {
+		a.notePassed(inner)
 		return
 	}
 	if *interruption = err; c.work == nil {
@@ -183,7 +190,7 @@ func (c *stepCall) runBranch(id string, inner *scope, branch func(context.Contex
 		if c.origin == originDirect {
 			goroutine := goroutineID()
 			a.steps.mutex.Lock()
-			a.steps.path.direct[goroutine] = &directGoroutine{branchID: id}
+			a.steps.path.direct[goroutine] = &directGoroutine{branchID: id, scope: inner}
 			a.steps.mutex.Unlock()
 		}
 		return branch(context.WithValue(inner.branch, scopeKey{}, inner))

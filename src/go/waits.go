@@ -63,7 +63,7 @@ func (a *attempt) isOpen(one wait) bool {
 // Sleep ends the attempt without spending it: return its error. After the time, the handler runs again, and Sleep
 // returns nil. The job frees its slot and leaves its group meanwhile.
 func Sleep(ctx context.Context, name string, duration time.Duration) (err error) {
-	own, err := enterScope(ctx, "Sleep")
+	own, err := enterScope(ctx, "Sleep", name)
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,9 @@ func Sleep(ctx context.Context, name string, duration time.Duration) (err error)
 		return err
 	}
 	name = own.attempt.nameFor("sleep", name)
-	own.made("wait", name)
+	if err := own.made("wait", name); err != nil {
+		return err
+	}
 	if own.attempt.recordOf(successPrefix, name) != nil {
 		return nil
 	}
@@ -82,7 +84,7 @@ func Sleep(ctx context.Context, name string, duration time.Duration) (err error)
 // WaitFor waits like Sleep for the message that Queue.Send gives this name: return its error. After the timeout,
 // `received` is false. A message without a value gives the zero value, and true.
 func WaitFor[Value any](ctx context.Context, name string, timeout time.Duration) (value Value, received bool, err error) {
-	own, err := enterScope(ctx, "WaitFor")
+	own, err := enterScope(ctx, "WaitFor", name)
 	if err != nil {
 		return value, false, err
 	}
@@ -90,7 +92,9 @@ func WaitFor[Value any](ctx context.Context, name string, timeout time.Duration)
 	if err := own.claim("WaitFor", name); err != nil {
 		return value, false, err
 	}
-	own.made("wait", name)
+	if err := own.made("wait", name); err != nil {
+		return value, false, err
+	}
 	end, message := own.attempt.recordOf(waitEndPrefix, name), own.attempt.recordOf(messagePrefix, name)
 	if end == nil {
 		return value, false, own.addWait(wait{Kind: WaitMessage, Name: name, duration: timeout})
@@ -110,7 +114,7 @@ type Message[Value any] struct {
 // WaitForAny is like WaitFor, for the earliest of these messages. It consumes none, so a later wait can list them again.
 // A timeout of 0 looks for a message that has arrived already. For values of different types, use json.RawMessage.
 func WaitForAny[Value any](ctx context.Context, name string, messages []string, timeout time.Duration) (message Message[Value], received bool, err error) {
-	own, err := enterScope(ctx, "WaitForAny")
+	own, err := enterScope(ctx, "WaitForAny", name)
 	if err != nil {
 		return message, false, err
 	}
@@ -122,7 +126,9 @@ func WaitForAny[Value any](ctx context.Context, name string, messages []string, 
 	if err != nil {
 		return message, false, err
 	}
-	own.made("wait", name)
+	if err := own.made("wait", name); err != nil {
+		return message, false, err
+	}
 	end := own.attempt.recordOf(anyEndPrefix, name)
 	if end == nil {
 		return message, false, own.addWait(wait{Kind: WaitMessage, Name: name, duration: timeout, messages: listed})
