@@ -92,7 +92,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
   'A full store': [
     'The backlog of a [full store](../jobs/backpressure.md#when-the-store-is-full) drains only if no job grows by more than an eighth of the limit, including its child jobs.',
     'Every handler must return, and every wait must end. One sleeping workflow can hold up others until it wakes.',
-    'Keys, failed jobs, kept ids and jobs without a worker must fit within the limit, and the disks must not be full.',
+    'Keys, failed jobs, kept results, kept ids and jobs without a worker must fit within the limit, and the disks must not be full.',
     'Meanwhile, a queue of workflows may start no new job until the earlier ones have ended. A step or a result may also have to wait for room. That work runs again if its worker stops first, loses its session, or must give the slot to another job.',
   ],
   Locks: [

@@ -1,9 +1,9 @@
 // docs/reference/options.md: the doc comments of the option types, a queue's settings, and the schema of a schedule.
 
 import { jobSettingRows } from '../../src/common/job-options.ts'
-import { QueueSettingsRequest, showSettings } from '../../src/server/api/jobs/queue-settings.ts'
+import { QueueSettingsRequest, shownDefaults } from '../../src/server/api/jobs/queue-settings.ts'
 import { ScheduleRequest } from '../../src/server/api/jobs/schedules.ts'
-import { defaultSettings, publicName, type QueueSetting, settingRows } from '../../src/server/store/jobs/settings.ts'
+import { publicName, type QueueSetting, settingRows } from '../../src/server/store/jobs/settings.ts'
 import type { DocumentedTypes, Property } from './documented-types.ts'
 import { code, number, page, sentence, table } from './markdown.ts'
 
@@ -13,7 +13,7 @@ const queueNotes: Readonly<Partial<Record<QueueSetting, string>>> = {
   minBackoffMs: 'Up to a quarter is added as jitter, so that retries spread out.',
   maxRunMs: 'An attempt that runs longer fails.',
   maxResults:
-    'The oldest are deleted first, but each stays for at least a second. The `keep` of a job overrides this limit.',
+    'The oldest are deleted first, but each stays for at least a second. The `keep` of a job overrides this limit. With a `keepResults` above `1h`, the default is none.',
   maxFailed: 'The oldest are deleted first.',
   rate: 'Write the rate limit like `100/1m`.',
   groupRate: 'Write the rate limit like `100/1m`. You can also set `rate`, which limits all groups together.',
@@ -43,7 +43,7 @@ export function optionsPage(types: DocumentedTypes): string {
     list(without(types.AddManyOptions, [...JobOptions, ...CallOptions])),
 
     '## Settings of a queue',
-    'Pass these to `queue.configure(settings)`. They apply to the whole cluster, and a setting that you omit keeps its value. Give `null` to remove a limit whose default is none.',
+    'Pass these to `queue.configure(settings)`. They apply to the whole cluster, and a setting that you omit keeps its value. Give `null` to remove `maxResults`, or a limit whose default is none.',
     queueTable(),
     'At `maxWaiting` or `maxBytes`, an add fails with `queue-full`, and schedules wait. Follow-up jobs and children are always added. See [Backpressure](../jobs/backpressure.md) and [Order and limits](../jobs/order-and-limits.md).',
 
@@ -123,16 +123,15 @@ function isApply({ name }: Property): boolean {
 }
 
 function queueTable(): string {
-  const defaults: Readonly<Record<string, unknown>> = showSettings(defaultSettings)
   const shown = (value: unknown) =>
     typeof value === 'number' ? number(value) : value === null ? 'none' : code(`${value}`)
   const stored = settingRows.map(([name, { about }]) => [
     code(publicName(name)),
-    shown(defaults[publicName(name)]),
+    shown(shownDefaults[publicName(name)]),
     `${sentence(about)} ${queueNotes[name] ?? ''}`.trim(),
   ])
   const others = Object.entries<Schema>(QueueSettingsRequest.properties)
-    .filter(([name]) => !(name in defaults))
+    .filter(([name]) => !(name in shownDefaults))
     .map(([name, schema]) => [code(name), '', descriptionOf(name, schema).replace(/ A number with .*/, '')])
   return table(['Setting', 'Default', 'Meaning'], [...stored, ...others])
 }

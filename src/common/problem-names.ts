@@ -277,6 +277,7 @@ export const problemNames = [
    * - **Jobs of `onFailure` or `onUnread` wait.** Their source queue may start no job until a worker takes them.
    * - **A few jobs are very large.** Put files into object storage, and give each job a reference.
    * - **Keys, failed jobs, kept ids or jobs without a worker fill the store.** The running workers do not free these.
+   * - **Results fill the store.** They stay as long as `keep` says, or a `keepResults` above an hour.
    *
    * While the store is full, a job's history may lack attempts. To prevent a full store, [limit your
    * queues](../jobs/backpressure.md).
@@ -807,8 +808,8 @@ export const problemNames = [
   /**
    * A queue has deleted its oldest failed jobs, because it had more than `maxFailed`.
    *
-   * Fix the cause of the failures. To keep more failed jobs, run `raft-sidecar queue QUEUE --max-failed COUNT`. The
-   * warning ends a day after the last deletion.
+   * Fix the cause of the failures. To keep more failed jobs, run `raft-sidecar queue QUEUE --max-failed COUNT`, where
+   * `none` keeps all. The warning ends a day after the last deletion.
    */
   'failed-jobs-dropped',
   /**

@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander'
 import { type FailureTarget, targetOfText, targetText } from '../../common/failure-target.ts'
-import { publicName, settingRows } from '../../server/store/jobs/settings.ts'
+import { publicName, settingRows, takesNull } from '../../server/store/jobs/settings.ts'
 import { parseCount, parseLimit } from '../input.ts'
 import { columns, oneLine } from '../terminal.ts'
 
@@ -21,14 +21,15 @@ export function flagOf(setting: string): string {
 }
 
 export function withSettings(command: Command): Command {
-  for (const [name, { kind, initial, least, about }] of rows) {
+  for (const [name, row] of rows) {
+    const { kind, least, about } = row
     const flag = flagOf(publicName(name))
     const none = kind === 'target' ? '; none turns it off' : '; none means no limit'
-    const help = `${about[0]?.toLowerCase()}${about.slice(1)}${initial === null ? none : ''}`
+    const help = `${about[0]?.toLowerCase()}${about.slice(1)}${takesNull(row) ? none : ''}`
     const parse = (text: string) => {
       if (kind === 'target' && text !== 'none') return targetOfText(text)
       if (kind !== 'count') return text
-      if (initial === null) return parseLimit(text)
+      if (takesNull(row)) return parseLimit(text)
       return least === 0 && text.trim() === '0' ? 0 : parseCount(text)
     }
     if (kind === 'flag') command.option(flag, help).option(flag.replace('--', '--no-'), `turn ${flag} off`)

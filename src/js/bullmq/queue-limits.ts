@@ -9,16 +9,15 @@ import { forgetUnused } from './forget-unused.ts'
 import { apiDuration, maxCount, maxDurationMs } from './plan.ts'
 import { warnOfIgnored } from './warnings.ts'
 
-const noLimits = JSON.stringify({
+const noLimits = {
   attempts: maxCount,
   minBackoff: '0s',
   maxBackoff: '0s',
   maxRun: apiDuration(maxDurationMs),
   keepResults: apiDuration(maxDurationMs),
   maxResults: maxCount,
-  maxFailed: maxCount,
   keepData: maxCount,
-})
+}
 /** Another process may delete the queue, and its settings with it. */
 const checkAgainMs = 10_000
 const unusedAfterMs = 60_000
@@ -53,7 +52,9 @@ export class QueueLimits {
       // The backoff has no meaning for BullMQ, so it shows whether the other limits are an operator's choice.
       const wasLifted = settings.maxBackoff === '0s'
       if (wasLifted) warnOfIgnored(`The setting attempts of ${storeName}`, "BullMQ uses each job's option attempts")
-      const limits = wasLifted ? JSON.stringify({ attempts: maxCount }) : noLimits
+      // A cluster before version 15 has a limit, and takes only a number.
+      const maxFailed = settings.maxFailed === null ? null : maxCount
+      const limits = JSON.stringify(wasLifted ? { attempts: maxCount } : { ...noLimits, maxFailed })
       await this.#caller.write('configure', `PUT ${path}`, options, retried, limits)
     }
     // BullMQ knows neither an id without its job, nor a job without its data.

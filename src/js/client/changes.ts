@@ -57,8 +57,8 @@ export interface JobSettings {
    * job. Default: `keepResults` of the queue for the job, and 24 hours for an `id` that you chose.
    *
    * An outage can prolong the time. A kept id takes 56 bytes plus its length. `removeAll('done')` deletes all done
-   * jobs and frees the kept ids, so those jobs can be added again. When the store is three quarters full, a result may
-   * be deleted early, but it stays for at least a second.
+   * jobs and frees the kept ids, so those jobs can be added again. The result stays even if the store fills up, which
+   * then refuses new jobs.
    */
   readonly keep?: Duration
   /**

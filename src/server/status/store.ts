@@ -97,6 +97,11 @@ export const QueueStatus = Type.Object({
   hasRestoredFailure: Type.Optional(
     Type.Boolean({ description: 'A job has failed before a restore or a recovery, and may have succeeded since' }),
   ),
+  resultsKeptBy: Type.Optional(
+    Type.Enum(['keep', 'keepResults'], {
+      description: 'The option of its jobs, or the setting, because of which a full store does not delete its results',
+    }),
+  ),
   totals: Type.Object(
     {
       added: Type.Integer(),

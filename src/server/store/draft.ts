@@ -29,11 +29,11 @@ import {
 import { outgrowsLimits } from './jobs/job-limits.ts'
 import { metaWith, statusOf } from './jobs/messages.ts'
 import { patched } from './jobs/meta.ts'
-import { holdsId, numberAfter } from './jobs/queue.ts'
+import { holdsId, numberAfter, type Queue } from './jobs/queue.ts'
 import { unreadOf } from './jobs/unread.ts'
 import { seenByCancel, seenByFinish, seenByPatch } from './jobs/unseen.ts'
 import { suspends, withWaits } from './jobs/waits.ts'
-import { growthOfSuccess, lastingBytesOfSuccess } from './reserve.ts'
+import { type Finishing, growthOfSuccess, lastingBytesOfSuccess } from './reserve.ts'
 import { memoryOf } from './size.ts'
 import type { Tables } from './tables.ts'
 
@@ -86,7 +86,7 @@ export class TransactionDraft {
   /** Bytes by which the transaction's changes so far make each key grow. */
   #keyBytes: Map<string, number> | undefined
   #lastNumbers: Map<string, number> | undefined
-  #successes: Map<FinishJob, { readonly job: Job; readonly growth: number }> | undefined
+  #successes: Map<FinishJob, Finishing & { readonly growth: number }> | undefined
 
   constructor(tables: Tables) {
     this.#tables = tables
@@ -105,7 +105,7 @@ export class TransactionDraft {
    */
   lastingBytesOf(finish: FinishJob): number {
     const success = this.#successes?.get(finish)
-    return success === undefined ? 0 : lastingBytesOfSuccess(success.job, success.growth)
+    return success === undefined ? 0 : lastingBytesOfSuccess(success, success.growth)
   }
 
   /**
@@ -170,8 +170,9 @@ export class TransactionDraft {
     const bytes = this.#change(drafted, { state: 'waiting', details }, ofWaits)
     if (finish.outcome !== 'done') return bytes
     this.#close(drafted, 'done', finish.json ?? 'null')
-    const growth = growthOfSuccess(job, finish, bytes)
-    this.#successes = (this.#successes ?? new Map()).set(finish, { job, growth })
+    const success = { queue: this.#tables.queues.get(queue) as Queue, job, finish }
+    const growth = growthOfSuccess(success, bytes)
+    this.#successes = (this.#successes ?? new Map()).set(finish, { ...success, growth })
     return growth
   }
 

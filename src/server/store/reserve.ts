@@ -6,6 +6,7 @@ import { hasToken, type Transaction, type TransactionChange } from './commands/t
 import { detailsBytes, type Job, jobOverheadBytes, jsonMemoryOf } from './jobs/job.ts'
 import type { Queue } from './jobs/queue.ts'
 import type { Queues } from './jobs/queues.ts'
+import { hasLastingResult } from './jobs/retention.ts'
 import type { QueuedJob, ReserveWrite } from './jobs/room.ts'
 import { memoryOf } from './size.ts'
 
@@ -13,24 +14,39 @@ interface Growths {
   /** The bytes that the whole transaction adds to the store. */
   readonly growthBytes: number
   /** Returns what to add to `growthBytes` to get the growth that remains once the finished job has been deleted. */
-  lastingBytesOf(job: Job, finish: FinishJob): number
+  lastingBytesOf(attempt: Finishing): number
+}
+
+/** A running job, with the finish that ends its attempt. */
+export interface Finishing {
+  readonly queue: Queue
+  readonly job: Job
+  readonly finish: FinishJob
 }
 
 /**
- * Returns the bytes that a successful finish adds to the store. The job's data and overhead count as freed, because a
- * full store soon deletes a done job. Its result counts as added.
+ * Returns the bytes that a successful finish adds to the store. Its result counts as added, and the job's data as
+ * freed. So does the job's overhead, if a full store soon deletes the done job.
  */
-export function growthOfSuccess(job: Job, { json = '', deletes }: FinishJob, growthOfMeta: number): number {
+export function growthOfSuccess(success: Finishing, growthOfMeta: number): number {
+  const { job, finish } = success
+  const { json = '', deletes } = finish
   const addedBytes = deletes && !job.details.parent?.isPinned ? 0 : growthOfMeta + memoryOf(json)
-  return addedBytes - jsonMemoryOf(job) - jobOverheadBytes
+  return addedBytes - jsonMemoryOf(job) - (isRetained(success) ? 0 : jobOverheadBytes)
 }
 
 /**
- * Returns what to add to `growth` to get the lasting effect of a job's success on the store's size. A child that its
- * parent may still read keeps its fixed overhead. Any other done job is soon deleted with its result.
+ * Returns what to add to `growth` to get the lasting effect of a job's success on the store's size. A retained job
+ * stays whole, and a child that its parent may still read keeps its fixed overhead. Any other done job is soon deleted.
  */
-export function lastingBytesOfSuccess(job: Job, growth: number): number {
-  return job.details.parent?.isPinned ? jobOverheadBytes : -growth - bytesOf(job)
+export function lastingBytesOfSuccess(success: Finishing, growth: number): number {
+  if (isRetained(success)) return 0
+  return success.job.details.parent?.isPinned ? jobOverheadBytes : -growth - bytesOf(success.job)
+}
+
+/** Whether the done job stays because its `keep` or its queue's `keepResults` asks for that. */
+function isRetained({ queue, job, finish }: Finishing): boolean {
+  return !finish.deletes && hasLastingResult(job, queue.settings, queue.store.version)
 }
 
 /**
@@ -55,7 +71,7 @@ export function writeOf(
     if (change.op !== 'finish') continue
     const { queue, job } = queues.findRunning(change) as { queue: Queue; job: Job }
     writers.push({ queue: queue.name, job })
-    if (change.outcome === 'done') lastingBytes += lastingBytesOf(job, change)
+    if (change.outcome === 'done') lastingBytes += lastingBytesOf({ queue, job, finish: change })
   }
   // List each job once, because a transaction that adds many children names their parent for each one.
   const distinct = [...new Map(writers.map((writer) => [writer.job, writer])).values()]

@@ -114,9 +114,11 @@ export class Tables {
   }
 
   raiseVersion(version: number): void {
-    const getsRules = this.version < since.roomRules && version >= since.roomRules
-    this.version = Math.max(this.version, version)
-    if (getsRules) this.queues.room.inherit()
+    const before = this.version
+    if (version <= before) return
+    this.version = version
+    if (before < since.roomRules && version >= since.roomRules) this.queues.room.inherit()
+    for (const queue of this.queues.all()) queue.upgradeFrom(before)
   }
 
   /**
@@ -221,7 +223,7 @@ export class Tables {
 
   /**
    * Frees room in a nearly full store, so that done jobs do not keep new jobs and keys out. It first deletes the input
-   * data that is kept for retries, and then the results.
+   * data that is kept for retries, and then the results that no job or queue has asked to keep.
    */
   dropResults(budget: Budget): void {
     for (const queue of this.queues.all()) {

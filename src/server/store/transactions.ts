@@ -2,7 +2,7 @@
 // change. A change must suit the state before the transaction, and the limits must hold for its result (draft.ts).
 
 import { since } from '../../common/cluster-version.ts'
-import type { AddJob, FinishJob, SendMessage, UpdateJob } from './commands/job-changes.ts'
+import type { AddJob, SendMessage, UpdateJob } from './commands/job-changes.ts'
 import type { RefusalCode } from './commands/refusals.ts'
 import {
   type Condition,
@@ -17,14 +17,14 @@ import { draftFor, type TransactionDraft } from './draft.ts'
 import type { Budget, Now } from './entry-context.ts'
 import { addJob, type Growth, growthOfAdd } from './jobs/adding.ts'
 import { growthOfMeta, growthOfUpdate, holds, refusalOfUpdate, update, withKeptData } from './jobs/editing.ts'
-import { isOpenOrShelved, type Job, jobOverheadBytes } from './jobs/job.ts'
+import { isOpenOrShelved, jobOverheadBytes } from './jobs/job.ts'
 import { growthOfSend, type SendResult, send } from './jobs/messages.ts'
 import { patched } from './jobs/meta.ts'
 import type { Queue } from './jobs/queue.ts'
 import type { TakeResult } from './jobs/takes.ts'
 import { deleteAfter, deletesJobs } from './jobs/trimming.ts'
 import { growthOfSuspension, suspends } from './jobs/waits.ts'
-import { growthOfSuccess, lastingBytesOfSuccess, writeOf } from './reserve.ts'
+import { type Finishing, growthOfSuccess, lastingBytesOfSuccess, writeOf } from './reserve.ts'
 import { memoryOf } from './size.ts'
 import type { Tables } from './tables.ts'
 
@@ -139,8 +139,9 @@ function fitsReserve(
   // Accept at once if there is plenty of room. Add one job's overhead per change, because `growthBytes` counts a
   // finished child as deleted although it stays.
   if (queues.room.hasPlentyFor(growthBytes + jobOverheadBytes * transaction.changes.length)) return true
-  const lastingBytesOf = (job: Job, finish: FinishJob) =>
-    draft?.lastingBytesOf(finish) ?? lastingBytesOfSuccess(job, growthOfFinish(job, finish, tables.now) as number)
+  const lastingBytesOf = (success: Finishing) =>
+    draft?.lastingBytesOf(success.finish) ??
+    lastingBytesOfSuccess(success, growthOfFinish(success, tables.now) as number)
   return queues.room.admits(writeOf(queues, transaction, { growthBytes, lastingBytesOf }))
 }
 
@@ -180,7 +181,8 @@ function growthOf(
       const found = queues.findRunning(change)
       if (typeof found === 'string') return found
       if (draft !== null) return draft.finish(found.queue.name, change)
-      if (tables.version >= since.reserve) return growthOfFinish(found.job, change, tables.now)
+      if (tables.version >= since.reserve)
+        return growthOfFinish({ queue: found.queue, job: found.job, finish: change }, tables.now)
       const grows = (change.json?.length ?? 0) > found.job.json.length + jobOverheadBytes
       return grows && tables.sizeBytes > tables.maxBytes + earlierReserveBytes ? 'store-full' : 0
     }
@@ -226,14 +228,15 @@ function followsItsAdd(changes: readonly TransactionChange[], message: SendMessa
   return before.some((one) => one.op === 'add' && one.queue === message.queue && one.id === message.id)
 }
 
-function growthOfFinish(job: Job, finish: FinishJob, now: Now): number | RefusalCode {
+function growthOfFinish(finishing: Finishing, now: Now): number | RefusalCode {
+  const { job, finish } = finishing
   const { outcome, meta } = finish
   const growth = meta === undefined ? 0 : growthOfMeta(job, patched(job.details.meta, meta))
   if (typeof growth === 'number' && suspends(finish)) {
     const bytes = growthOfSuspension(job, finish, now.timestampMs)
     return typeof bytes === 'string' ? bytes : growth + bytes
   }
-  return typeof growth === 'string' || outcome !== 'done' ? growth : growthOfSuccess(job, finish, growth)
+  return typeof growth === 'string' || outcome !== 'done' ? growth : growthOfSuccess(finishing, growth)
 }
 
 function carryOutAll(tables: Tables, changes: readonly TransactionChange[], budget: Budget): readonly ChangeResult[] {

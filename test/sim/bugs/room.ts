@@ -62,6 +62,32 @@ export const roomBugs: readonly PlantedBug[] = withSessions([
   ...inStoreTest('slow/room', 'the lead takes the slot of the youngest refused attempt', [
     bug('backlog: lead takes no slot', starts, 'if (evicted !== undefined) return { evicted }', ''),
   ]),
+  ...inStoreTest('slow/chosen-retention', 'a queue keeps 10,000 failed jobs before the upgrade', [
+    bug(
+      'retention: upgrade keeps the limit of failed jobs',
+      'server/store/tables.ts',
+      'queue.upgradeFrom(before)',
+      'void queue',
+    ),
+  ]),
+  ...inStoreTest('slow/chosen-retention', 'an outage of a full store loses no job', [
+    bug('retention: errors outgrow the reserve', attempts, '(hasManyFailures || isBeyondReserve)', 'false'),
+  ]),
+  ...inStoreTest('slow/chosen-retention', 'kept results stay within the reserve', [
+    bug('retention: kept results outgrow the reserve', 'server/store/reserve.ts', '!finish.deletes && ', 'false && '),
+  ]),
+  bug(
+    'retention: crowded store ignores keepResults',
+    'server/store/jobs/retention.ts',
+    'keepsResultsLonger(settings) ? undefined : oldest',
+    'oldest',
+  ),
+  bug(
+    'retention: no limit of failed jobs keeps none',
+    'server/store/jobs/retention.ts',
+    'settings.maxFailed ?? Number.POSITIVE_INFINITY',
+    'settings.maxFailed ?? 0',
+  ),
   ...inStoreTest('slow/room', 'the lead passes its group', [
     bug(
       'backlog: lead does not pass its group',

@@ -1,6 +1,7 @@
 // Everything that needs no session: transactions, expiring keys, new jobs, schedules, and what operators do to locks
 // and queues.
 
+import { since } from '../../../src/common/cluster-version.ts'
 import type { NewCommand } from '../../../src/server/node/contract.ts'
 import type { AddJob } from '../../../src/server/store/commands/job-changes.ts'
 import type { Timing } from '../../../src/server/store/commands/schedule-commands.ts'
@@ -155,14 +156,15 @@ export class Producer {
 
   #configure(queue: string): TableCommand {
     const random = this.#random
+    const mayLift = this.#stage.model.version >= since.keptFailures
     const settings = {
       attempts: random.pick(this.#kinds.includes('crash') ? [3, 10, 10] : [1, 3, 10]),
       minBackoffMs: random.pick([0, 500]),
       maxBackoffMs: 3000,
       maxRunMs: random.pick([2000, 3_600_000]),
-      keepResultsMs: random.pick([3000, 3_600_000]),
-      maxResults: random.pick([1, 5]),
-      maxFailed: random.pick([1, 5]),
+      keepResultsMs: random.pick([3000, 3_600_000, 7_200_000]),
+      maxResults: random.pick(mayLift ? [1, 5, null] : [1, 5]),
+      maxFailed: random.pick(mayLift ? [1, 5, null] : [1, 5]),
       concurrency: random.pick([null, 1, 2]),
       rate: random.pick([null, { jobs: 2, perMs: 2000 }]),
       paused: random.chance(0.15),

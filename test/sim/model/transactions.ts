@@ -174,6 +174,7 @@ function writeOf(model: Model, transaction: Transaction, bytes: number): Write {
   for (const change of transaction.changes) {
     if (change.op !== 'finish' || change.outcome !== 'done') continue
     const job = jobOf(change)
+    if (!change.deletes && model.queue(job.queue).retains(job)) continue
     // A child stays with its result. Any other job goes, with all that it has saved.
     lastingBytes += job.isPinned ? 256 : -growthOf(model, change) - 256 - jsonBytes(job.json, model) - extraBytes(job)
   }

@@ -6,7 +6,7 @@ import { inspect, types } from 'node:util'
 /** For these, Infinity means what it says: no limit. */
 const unlimited: ReadonlySet<string> = new Set([
   ...['timeoutMs', 'graceMs', 'wait', 'maxBodyBytes'],
-  ...['concurrency', 'rate', 'groupRate', 'maxWaiting', 'maxBytes'],
+  ...['concurrency', 'rate', 'groupRate', 'maxWaiting', 'maxBytes', 'maxResults', 'maxFailed'],
 ])
 /** These hold the application's own values, which follow the rules of JSON. */
 const payloads: ReadonlySet<string> = new Set(['data', 'value', 'result', 'command'])

@@ -5,7 +5,7 @@ import { type FailureTarget, targetText } from '../../../common/failure-target.t
 import type { StoreCommand } from '../command.ts'
 import type { Queues } from '../jobs/queues.ts'
 import {
-  defaultSettings,
+  defaultsAt,
   knownSettings,
   type QueueSetting,
   queueSettings,
@@ -46,7 +46,7 @@ function watch({ version, queues, schedules }: Watched, command: StoreCommand): 
     case 'erase':
       return () => uncounted
     case 'configure': {
-      const before = queues.get(command.queue)?.settings ?? defaultSettings
+      const before = queues.get(command.queue)?.settings ?? defaultsAt(version)
       const given = knownSettings(command.settings, version)
       const changed = settingRows.flatMap(([name]) => {
         const [old, next] = [before[name], given[name]].map((value) => shown(value, name))

@@ -1,12 +1,13 @@
 // The commands for a whole queue: its workers, its settings, and changes of many of its jobs.
 
-import { type Setting, type SomeQueueSettings, settingRows } from '../jobs/settings.ts'
+import { type Setting, type SomeQueueSettings, settingRows, takesNull } from '../jobs/settings.ts'
 import { either, flag, integer, object, oneOf, optional, orNull, type Shape } from '../shape.ts'
 import { durationMs, failureTarget, isPlainName, name } from './fields.ts'
 import { jobStates } from './job-changes.ts'
 import { limits } from './limits.ts'
 
-function shapeOf({ kind, initial, least }: Setting): Shape<unknown> {
+function shapeOf(row: Setting): Shape<unknown> {
+  const { kind, least } = row
   const shape = {
     count: integer(least ?? 1, limits.count),
     duration: integer(least ?? 0, limits.durationMs),
@@ -15,7 +16,7 @@ function shapeOf({ kind, initial, least }: Setting): Shape<unknown> {
     flag,
     target: failureTarget,
   }[kind] as Shape<unknown>
-  return optional(initial === null ? orNull(shape) : shape)
+  return optional(takesNull(row) ? orNull(shape) : shape)
 }
 
 export const SettingsShape = object(

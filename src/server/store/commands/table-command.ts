@@ -3,6 +3,7 @@
 
 import { since } from '../../../common/cluster-version.ts'
 import { isIndex } from '../../json/json.ts'
+import { versionOfSettings } from '../jobs/settings.ts'
 import { either, flag, listOf, object, oneOf, optional, type ValueOf } from '../shape.ts'
 import { BackupCommand } from './backup-commands.ts'
 import { name } from './fields.ts'
@@ -53,8 +54,8 @@ const laterOps: Partial<Record<TableCommand['op'], number>> = {
 }
 
 /** The cluster version that a command needs. Below that version, every node treats the command as invalid. */
-export function versionOf({ op }: Pick<TableCommand, 'op'>): number {
-  return laterOps[op] ?? since.tables
+export function versionOf(command: TableCommand): number {
+  return command.op === 'configure' ? versionOfSettings(command.settings) : (laterOps[command.op] ?? since.tables)
 }
 
 /**

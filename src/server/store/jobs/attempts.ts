@@ -18,6 +18,7 @@ import {
 import { hasSignals, patched } from './meta.ts'
 import type { OpenQueue, StoreState } from './open-queue.ts'
 import { withRequestedPlace } from './places.ts'
+import { hasLastingResult } from './retention.ts'
 import { stopWithinMs } from './stopping.ts'
 import { seenByFinish } from './unseen.ts'
 import { suspends, wakeMsOf, withWaits } from './waits.ts'
@@ -30,6 +31,9 @@ interface Failure {
   /** Whether the worker's slot takes no job for a while after this failure, because the worker may be the cause. */
   readonly pausesSlot: boolean
 }
+
+/** A very full store records no further last errors in a queue whose failed jobs take this share of its limit. */
+const failedShare = 1 / 16
 
 const noFailure: Failure = { error: null, stack: undefined, pausesSlot: false }
 const timeOut: Failure = { ...noFailure, pausesSlot: true }
@@ -198,7 +202,7 @@ export class Attempts {
       this.#store.version >= since.keptData && settings.keepData > 0 && (settings.wholeJobs || !this.#store.isCrowded)
     totals.done++
     const done = this.#queue.life.succeed(job, result, {
-      runs: this.#ofLastAttempt(job, this.stop(job, 'done')),
+      runs: this.#ofSuccess(job, this.stop(job, 'done')),
       details,
     })
     if (!keepsData) return
@@ -293,7 +297,7 @@ export class Attempts {
     const { totals, settings } = this.#queue
     if (pauseMs === null || runs.attempts >= (details.settings?.attempts ?? settings.attempts)) {
       totals.failed++
-      this.#queue.life.fail(job, { runs: this.#ofLastAttempt(job, runs), details })
+      this.#queue.life.fail(job, { runs: this.#ofLastFailure(job, runs), details })
     } else {
       totals.retried++
       this.#tryAgain(job, runs, pauseMs, details)
@@ -305,12 +309,24 @@ export class Attempts {
   }
 
   /**
-   * Returns the attempt record to store with an ended job. In a very full store (`isTight`), a child that its parent
-   * still needs omits its last attempt from the history. Retention limits other ended jobs, but such a child stays as
-   * long as its parent.
+   * Returns the attempt record to store with a done job. In a very full store (`isTight`), a job that will stay omits
+   * its last attempt from the history. That is a child that its parent still needs, or a job with a chosen retention.
    */
-  #ofLastAttempt(job: Job, runs: Runs): Runs {
-    return job.details.parent?.isPinned && this.#store.isTight ? unrecorded(job, runs) : runs
+  #ofSuccess(job: Job, runs: Runs): Runs {
+    const { isTight, version } = this.#store
+    const lacksRoom = isTight && (job.details.parent?.isPinned || hasLastingResult(job, this.#queue.settings, version))
+    return lacksRoom ? unrecorded(job, runs) : runs
+  }
+
+  /**
+   * The same for a failed job. A failure is never refused, and its error and stack may be 40 times as large as the job.
+   * So an outage could exhaust the heap, or take the part of the reserve that the retried jobs need to finish.
+   */
+  #ofLastFailure(job: Job, runs: Runs): Runs {
+    const { isTight, isBeyondReserve, maxBytes, version } = this.#store
+    const hasManyFailures = this.#queue.jobs.bytesByState.failed > failedShare * maxBytes
+    const isUnbounded = version >= since.keptFailures && (hasManyFailures || isBeyondReserve)
+    return isTight && (job.details.parent?.isPinned || isUnbounded) ? unrecorded(job, runs) : runs
   }
 
   /**

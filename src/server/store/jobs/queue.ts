@@ -23,7 +23,7 @@ import type { OpenQueue, Shared, StoreState } from './open-queue.ts'
 import { drop, ifBefore, nextFreeId, nextOutdated } from './retention.ts'
 import type { Room } from './room.ts'
 import { type Eviction, nextWhenShort } from './room-starts.ts'
-import { defaultSettings, knownSettings, type QueueSettings, type SomeQueueSettings } from './settings.ts'
+import { defaultsAt, knownSettings, type QueueSettings, type SomeQueueSettings, upgradedSettings } from './settings.ts'
 import type { StoppingAttempt } from './stopping.ts'
 import { type NextStart, Takes } from './takes.ts'
 import { doubled, SavedWorker, WorkerPool } from './workers.ts'
@@ -76,7 +76,7 @@ export class Queue implements OpenQueue {
   droppedFailed: QueueHead['droppedFailed']
   readonly #store: StoreState
   readonly #shared: Shared & { readonly room: Room }
-  #settings: QueueSettings = defaultSettings
+  #settings: QueueSettings
   /** Cluster times of the last job starts, for the rate limit. Empty without a rate limit. */
   #startsMs: number[] = []
   /**
@@ -91,6 +91,7 @@ export class Queue implements OpenQueue {
 
   constructor(name: string, store: StoreState, shared: Shared & { readonly room: Room }) {
     this.name = name
+    this.#settings = defaultsAt(store.version)
     this.jobs = new JobTable(this, shared.memory)
     this.keptIds = new KeptIds(shared.memory)
     this.attempts = new Attempts(this, store)
@@ -140,7 +141,7 @@ export class Queue implements OpenQueue {
     return (
       jobs.size + jobs.stopping.size + jobs.groups.size + this.keptIds.size + this.workers.size === 0 &&
       this.#lastNumber + this.#pausedUntilMs === 0 &&
-      JSON.stringify(this.#settings) === JSON.stringify(defaultSettings)
+      JSON.stringify(this.#settings) === JSON.stringify(defaultsAt(this.#store.version))
     )
   }
 
@@ -155,16 +156,22 @@ export class Queue implements OpenQueue {
     return maxBytes === null || bytes <= 0 || waiting + delayed + running + blocked + bytes <= maxBytes
   }
 
-  configure(changed: SomeQueueSettings): void {
+  /** The settings that `changed` does not name come from `others`. */
+  configure(changed: SomeQueueSettings, others = this.#settings): void {
     const before = groupSettingsKey(this.#settings)
     this.#countTargetQueueNames(-1)
-    this.#settings = { ...this.#settings, ...knownSettings(changed, this.#store.version) } as QueueSettings
+    this.#settings = { ...others, ...knownSettings(changed, this.#store.version) } as QueueSettings
     this.#countTargetQueueNames(1)
     if (changed.paused !== undefined) this.isPausedByRestore = false
     if (this.#settings.rate === null) this.#startsMs = []
     if (!this.#settings.fair) this.jobs.turnOfUngrouped = 0
     if (this.#settings.wholeJobs) this.#freeKeptIds()
     if (groupSettingsKey(this.#settings) !== before) this.#reviewedThrough = ''
+  }
+
+  /** Call it when the cluster version has risen from this one. */
+  upgradeFrom(version: number): void {
+    this.#settings = upgradedSettings(this.#settings, { from: version, to: this.#store.version })
   }
 
   #countTargetQueueNames(sign: number): void {
@@ -189,7 +196,8 @@ export class Queue implements OpenQueue {
     this.#freeKeptIds()
     this.droppedFailed = undefined
     this.#lastNumber = this.#pausedUntilMs = 0
-    this.configure(defaultSettings)
+    const defaults = defaultsAt(this.#store.version)
+    this.configure(defaults, defaults)
   }
 
   /** Frees the ids that were still reserved for deleted jobs. */

@@ -1,5 +1,5 @@
 // When the ended jobs of one queue are deleted. A chosen id outlasts its job, so that adding it again adds nothing.
-// With `wholeJobs`, the id goes with its job.
+// With `wholeJobs`, the id goes with its job. A crowded store deletes results early, unless their retention was chosen.
 
 import { since } from '../../../common/cluster-version.ts'
 import type { Now } from '../entry-context.ts'
@@ -7,6 +7,7 @@ import type { Job } from './job.ts'
 import { byClusterTime, type JobTable, ownEndMs } from './job-table.ts'
 import type { KeptId } from './kept-ids.ts'
 import type { OpenQueue } from './open-queue.ts'
+import { keepsResultsLonger, maxResultsOf, type QueueSettings } from './settings.ts'
 
 /** A client that waits for a result needs a moment to read it. */
 const minResultMs = 1000
@@ -18,7 +19,9 @@ type Retaining = Pick<OpenQueue, 'jobs' | 'life' | 'keptIds' | 'settings'>
 /** An ended job that need not be kept any more. */
 export function nextOutdated({ jobs, settings }: Retaining, version: number, clusterTimeMs: number): Job | undefined {
   const { results, namedResults, failures, ownKept } = jobs
-  const { keepResultsMs, maxResults, maxFailed } = settings
+  const { keepResultsMs } = settings
+  const maxResults = maxResultsOf(settings) ?? Number.POSITIVE_INFINITY
+  const maxFailed = settings.maxFailed ?? Number.POSITIVE_INFINITY
   if (version >= since.keptIds) {
     const keepMs = results.size + namedResults.size > maxResults ? 0 : keepResultsMs
     const own = ifBefore(ownKept.first, clusterTimeMs - minResultMs)
@@ -37,9 +40,32 @@ export function nextOutdated({ jobs, settings }: Retaining, version: number, clu
 }
 
 /** The result that gives way first when room is short. */
-export function nextSpare({ jobs }: Retaining, version: number, clusterTimeMs: number): Job | undefined {
+export function nextSpare({ jobs, settings }: Retaining, version: number, clusterTimeMs: number): Job | undefined {
   const latestEndMs = clusterTimeMs - minResultMs
-  return ifBefore(oldestResult(jobs, version), latestEndMs) ?? ifBefore(jobs.ownKept.first, latestEndMs)
+  const oldest = ifBefore(oldestResult(jobs, version), latestEndMs)
+  if (!honoursChoices(settings, version)) return oldest ?? ifBefore(jobs.ownKept.first, latestEndMs)
+  return keepsResultsLonger(settings) ? undefined : oldest
+}
+
+/** Whether the job's result will outlast its first second, however crowded the store is. */
+export function hasLastingResult({ details }: Job, settings: QueueSettings, version: number): boolean {
+  const keepMs = details.settings?.keepMs
+  return (
+    honoursChoices(settings, version) && (keepMs === undefined ? keepsResultsLonger(settings) : keepMs > minResultMs)
+  )
+}
+
+/** The choice that keeps most of the queue's results in a crowded store. Undefined if they all give way. */
+export function retainingChoiceOf({ jobs, settings }: Retaining, version: number): 'keep' | 'keepResults' | undefined {
+  if (!honoursChoices(settings, version)) return undefined
+  const ofQueue = keepsResultsLonger(settings) ? jobs.results.size + jobs.namedResults.size : 0
+  if (jobs.ownKept.size > ofQueue) return 'keep'
+  return ofQueue > 0 ? 'keepResults' : undefined
+}
+
+/** BullMQ keeps every completed job by default, so its queues must give way. Otherwise a busy cluster would fill up. */
+function honoursChoices({ wholeJobs }: QueueSettings, version: number): boolean {
+  return version >= since.chosenRetention && !wholeJobs
 }
 
 /** A kept id whose time is over. */

@@ -1,10 +1,13 @@
 // The settings of a queue. The store's check, the API's schema, the flags of the command line and the defaults all come
-// from this table. Users see each name without `Ms`. A default decides what `apply` does, so it never changes.
+// from this table. Users see each name without `Ms`. A default decides what `apply` does, so another one
+// needs a new cluster version.
 
 import { since } from '../../../common/cluster-version.ts'
 import type { FailureTarget } from '../../../common/failure-target.ts'
+import { largestOf } from '../../../common/lists.ts'
 
 const hourMs = 60 * 60 * 1000
+const usualMaxResults = 100_000
 
 export interface Rate {
   readonly jobs: number
@@ -13,8 +16,10 @@ export interface Rate {
 
 export interface Setting {
   readonly kind: 'count' | 'duration' | 'size' | 'rate' | 'flag' | 'target'
-  /** Null: no limit, or none. Such a setting also takes null. */
-  readonly initial: number | boolean | null
+  /** Null: no limit, or none. Undefined: it follows from other settings. Both kinds of setting also take null. */
+  readonly initial: number | boolean | null | undefined
+  /** The default before the cluster version `until`. The setting did not take null then. */
+  readonly earlier?: { readonly initial: number; readonly until: number }
   /** The least value of a count or a duration, if it is not 1 for a count and 0 for a duration. */
   readonly least?: number
   readonly about: string
@@ -32,8 +37,18 @@ export const queueSettings = {
   maxBackoffMs: { kind: 'duration', initial: hourMs, about: 'The longest backoff' },
   maxRunMs: { kind: 'duration', initial: hourMs, least: 1, about: 'The timeout of each attempt' },
   keepResultsMs: { kind: 'duration', initial: hourMs, about: 'How long done and cancelled jobs are kept' },
-  maxResults: { kind: 'count', initial: 100_000, about: 'How many done and cancelled jobs are kept' },
-  maxFailed: { kind: 'count', initial: 10_000, about: 'How many failed jobs are kept' },
+  maxResults: {
+    kind: 'count',
+    initial: undefined,
+    earlier: { initial: usualMaxResults, until: since.chosenRetention },
+    about: 'How many done and cancelled jobs are kept',
+  },
+  maxFailed: {
+    kind: 'count',
+    initial: null,
+    earlier: { initial: 10_000, until: since.keptFailures },
+    about: 'How many failed jobs are kept',
+  },
   concurrency: { kind: 'count', initial: null, about: 'How many jobs may run at once, over all workers' },
   rate: { kind: 'rate', initial: null, about: 'How many jobs may start per period' },
   paused: { kind: 'flag', initial: false, about: 'No job starts. Running jobs continue' },
@@ -103,16 +118,55 @@ export const queueSettings = {
 
 export type QueueSetting = keyof typeof queueSettings
 type ValueOfKind = { count: number; duration: number; size: number; rate: Rate; flag: boolean; target: FailureTarget }
-type ValueOf<Row extends Setting> = ValueOfKind[Row['kind']] | (Row['initial'] extends null ? null : never)
+type Unset<Initial> = Initial extends null | undefined ? Initial | null : never
+type ValueOf<Row extends Setting> = ValueOfKind[Row['kind']] | Unset<Row['initial']>
 export type QueueSettings = { readonly [Name in QueueSetting]: ValueOf<(typeof queueSettings)[Name]> }
 /** A missing setting stays as it is. */
 export type SomeQueueSettings = { readonly [Name in QueueSetting]?: QueueSettings[Name] | undefined }
 
 export const settingRows = Object.entries(queueSettings) as readonly (readonly [QueueSetting, Setting])[]
 
-export const defaultSettings = Object.fromEntries(
-  settingRows.map(([name, { initial }]) => [name, initial]),
-) as QueueSettings
+const defaultsByVersion = new Map<number, QueueSettings>()
+
+/** The settings of a new queue at this cluster version. */
+export function defaultsAt(version: number): QueueSettings {
+  return defaultsByVersion.getOrInsertComputed(version, () => {
+    const initialOf = ({ initial, earlier }: Setting) =>
+      earlier && version < earlier.until ? earlier.initial : initial
+    return Object.fromEntries(settingRows.map(([name, row]) => [name, initialOf(row)])) as QueueSettings
+  })
+}
+
+/**
+ * The settings after the cluster version has risen. Earlier snapshots hold every setting, so a chosen value that equals
+ * the earlier default cannot be told from that default. Both become the new default.
+ */
+export function upgradedSettings(settings: QueueSettings, versions: { from: number; to: number }): QueueSettings {
+  const [before, after] = [defaultsAt(versions.from), defaultsAt(versions.to)]
+  const changed = settingRows.filter(([name]) => before[name] !== after[name] && settings[name] === before[name])
+  return { ...settings, ...Object.fromEntries(changed.map(([name]) => [name, after[name]])) }
+}
+
+export function takesNull({ initial }: Setting): boolean {
+  return initial === null || initial === undefined
+}
+
+/** The cluster version from which the store takes these settings. */
+export function versionOfSettings(settings: SomeQueueSettings): number {
+  const needed = settingRows.map(([name, { earlier }]) => (settings[name] === null ? (earlier?.until ?? 0) : 0))
+  return largestOf(needed, since.tables)
+}
+
+/** Whether the queue has asked to keep its results for longer than usual. BullMQ sets `keepResults` without asking. */
+export function keepsResultsLonger({ keepResultsMs, wholeJobs }: QueueSettings): boolean {
+  return keepResultsMs > queueSettings.keepResultsMs.initial && !wholeJobs
+}
+
+/** The limit that holds. The default must not cut results that the queue has asked to keep. */
+export function maxResultsOf(settings: QueueSettings): number | null {
+  if (settings.maxResults !== undefined) return settings.maxResults
+  return keepsResultsLonger(settings) ? null : usualMaxResults
+}
 
 export function publicName(name: QueueSetting): string {
   return name.replace(/Ms$/, '')

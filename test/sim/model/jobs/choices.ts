@@ -85,11 +85,12 @@ function mayDrop(queue: ModelQueue, job: Job, isCrowded: boolean): boolean {
   // Earlier versions keep a chosen id by keeping its job. A failed one becomes a cancelled one for that.
   if (isFair ? !losesId || ageMs < readResultMs : job.isNamed && losesId && ageMs < 24 * hourMs) return false
   if (job.state === 'failed')
-    return queue.where(({ state, isPinned }) => state === 'failed' && !isPinned).length > maxFailed
-  if ((isCrowded && ageMs >= readResultMs) || ageMs >= (job.settings?.keepMs ?? keepResultsMs)) return true
+    return queue.where(({ state, isPinned }) => state === 'failed' && !isPinned).length > (maxFailed ?? Infinity)
+  if ((isCrowded && ageMs >= readResultMs && !queue.retains(job)) || ageMs >= (job.settings?.keepMs ?? keepResultsMs))
+    return true
   const isCounted = ({ state, isNamed, isPinned, settings }: Job) =>
     (state === 'done' || state === 'cancelled') && (isFair || !isNamed) && !isPinned && settings?.keepMs === undefined
-  return isCounted(job) && queue.where(isCounted).length > maxResults
+  return isCounted(job) && queue.where(isCounted).length > (maxResults ?? Infinity)
 }
 
 /** Returns the sessions that have just got a job that was lost twice. */

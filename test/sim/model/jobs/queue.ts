@@ -23,10 +23,12 @@ interface Surroundings extends Counting {
   readonly version: number
   readonly room: {
     readonly isTight: boolean
+    readonly isBeyondReserve: boolean
     readonly mayBeShort: boolean
     isOfLead(job: Job): boolean
     mustFollow(job: Job, earlier: Job): boolean
   }
+  readonly maxBytes: number
   readonly isFull: boolean
   readonly isCrowded: boolean
   readonly runsCountFromMs: number
@@ -64,8 +66,9 @@ const initialSettings: QueueSettings = {
   maxBackoffMs: hourMs,
   maxRunMs: hourMs,
   keepResultsMs: hourMs,
-  maxResults: 100_000,
-  maxFailed: 10_000,
+  // No history has enough jobs to reach the defaults that these two have had.
+  maxResults: null,
+  maxFailed: null,
   concurrency: null,
   rate: null,
   paused: false,
@@ -367,7 +370,25 @@ export class ModelQueue {
     const waits = waitsAfter(waiter, finish, around.now.timestampMs)
     if (waits !== null) return growth + extraBytes({ ...job, waits }) - extraBytes(job)
     if (!around.isFair || outcome !== 'done') return growth
-    return (deletes && !job.isPinned ? 0 : growth + jsonBytes(json, around)) - 256 - jsonBytes(job.json, around)
+    const freed = jsonBytes(job.json, around) + (!deletes && this.retains(job) ? 0 : 256)
+    return (deletes && !job.isPinned ? 0 : growth + jsonBytes(json, around)) - freed
+  }
+
+  /** Whether the job or the queue has asked for a retention that also holds in a crowded store. */
+  retains({ settings: own }: Job): boolean {
+    if (this.around.version < since.chosenRetention || this.settings.wholeJobs) return false
+    return own?.keepMs === undefined ? this.settings.keepResultsMs > hourMs : own.keepMs > 1000
+  }
+
+  /** Whether a very full store leaves out the attempt with which this job ends. */
+  #omitsLast(job: Job, outcome: Attempt['outcome'], isUnknown: boolean): boolean {
+    const { version, maxBytes, room } = this.around
+    if (outcome === 'cancelled') return false
+    if (job.isPinned || outcome === 'done') return job.isPinned || this.retains(job)
+    if (version < since.keptFailures) return false
+    const failed = this.where(({ state }) => state === 'failed')
+    const failedBytes = failed.reduce((sum, other) => sum + bytesOf(other, this.around), 0)
+    return isUnknown || room.isBeyondReserve || 16 * failedBytes > maxBytes
   }
 
   /** A finish shows that its handler has stopped, even if it is refused. */
@@ -469,7 +490,7 @@ export class ModelQueue {
     const usesReserve = outcome === 'lost' || !continues
     const lacksRoom =
       version >= since.roomRules
-        ? (continues || (job.isPinned && outcome !== 'cancelled')) && (usesReserve ? isTight : isFull)
+        ? (usesReserve ? isTight : isFull) && (continues || this.#omitsLast(job, outcome, Boolean(isUnknown)))
         : isFair && isHandedBack && isFull
     job.unrecorded = version >= since.roomRules && lacksRoom ? trace : undefined
     if (lacksRoom) this.findings.reached('failure left no record on a full store')

@@ -54,6 +54,10 @@ export class ModelRoom {
     return this.#isAbove(18)
   }
 
+  get isBeyondReserve(): boolean {
+    return this.#isAbove(20)
+  }
+
   get mayRefuse(): boolean {
     return this.isTight || this.#refused.size > 0
   }

@@ -7,6 +7,7 @@ import { openFailuresOf } from '../../../status/open-failures.ts'
 import { limits } from '../../../store/commands/limits.ts'
 import { jobOverheadBytes } from '../../../store/jobs/job.ts'
 import type { Queue } from '../../../store/jobs/queue.ts'
+import { retainingChoiceOf } from '../../../store/jobs/retention.ts'
 import type { StoreView } from '../../../store/store.ts'
 import type { QueueStatus } from '../../contract.ts'
 import { describeFailed, type FailedStatus } from './failed-status.ts'
@@ -76,6 +77,7 @@ function describeQueue(
     largestOf([...firstJobs(jobs.backingOff), running.first].map((job) => mostTries(job, reads))),
   )
   const refusedAttempts = queue.room.refused.countIn(name)
+  const resultsKeptBy = retainingChoiceOf(queue, queue.store.version)
   return {
     name,
     waiting: waiting.size,
@@ -103,6 +105,7 @@ function describeQueue(
     ...describeHeld(queue, unixMs),
     childrenStuckIn: null,
     ...ofFailed,
+    ...(resultsKeptBy !== undefined && { resultsKeptBy }),
     totals: { ...totals },
     ...(queue.droppedFailed && {
       droppedFailed: {

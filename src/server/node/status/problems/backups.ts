@@ -90,6 +90,6 @@ export function droppedJobProblems({ queues }: StoreStatus): readonly FoundProbl
   const more = others.length === 0 ? '' : ` ${alsoFor(some(others.map(({ name }) => name)))}`
   const jobs = plural(first.droppedFailed?.count ?? 0, 'failed job')
   const what = `The queue ${first.name} has deleted ${jobs} so far, because it had more than maxFailed.${more}`
-  const next = `To keep more, run \`raft-sidecar queue ${first.name} --max-failed COUNT\`. This warning ends a day after the last deletion.`
+  const next = `To keep more, run \`raft-sidecar queue ${first.name} --max-failed COUNT\`, where \`none\` keeps all. This warning ends a day after the last deletion.`
   return [warning('failed-jobs-dropped', what, next)]
 }

@@ -88,7 +88,7 @@ test('no limit refuses the added job, and a full store leaves out the data and m
   for (const id of ['a', 'b']) kit.add(id)
   kit.finish('a', 'failed', forGood)
   kit.run({ op: 'configure', queue: 'dead', settings: { maxWaiting: 1, maxBytes: 1 } })
-  kit.run({ op: 'limit-bytes', maxBytes: 1 })
+  kit.run({ op: 'limit-bytes', maxBytes: kit.store.sizeBytes - 1 })
   kit.finish('b', 'failed', { error: `${'x'.repeat(199)}😀 and more` })
   assert.deepEqual(reportsOf(kit), [
     { queue: 'q', id: 'a', name: null, error: 'no', data: 'data' },
