@@ -31,7 +31,7 @@
 //   retry, remove  queue id
 //   configure     queue settings                 settings: [attempts minBackoff maxBackoff maxRun concurrency paused]
 //                                                [expires onFailure onUnread]
-//   info          queue                          → {waiting delayed}
+//   info          queue                          → {waiting delayed failed}
 //   events        queue                          streams {type data}
 //   work          queue [slots grace names]      Returns when the worker has stopped. With `names`, it has one handler
 //                 [version]                      for each. Scope: {id name data attempt version handler}, where

@@ -12,6 +12,7 @@ import { messages } from './messages.ts'
 import { parallel } from './parallel.ts'
 import { refusals } from './refusals.ts'
 import { replays } from './replays.ts'
+import { retention } from './retention.ts'
 import { room } from './room.ts'
 import { sagas } from './sagas.ts'
 import { steps } from './steps.ts'
@@ -27,6 +28,7 @@ export const quick = {
   ...connections,
   ...refusals,
   ...room,
+  ...retention,
   ...commands,
   ...store,
   ...workers,
