@@ -44,12 +44,13 @@ class AsyncJob(BaseJob[Data]):
         """Runs `work(*args, **kwargs)`, and saves its result as JSON. Later attempts get the saved result instead.
 
         The result has the type that `work` or `Step(name, returns=…)` declares, and is otherwise plain JSON.
-        To repeat the work when it fails, give `Step(name, attempts=5)` as the name.
+        To repeat the work when it fails, give `Step(name, attempts=5)` as the name. Otherwise the job's next attempt
+        repeats it, and a step or wait that follows its caught error begins only when no attempt is left.
 
         Run parallel steps with `together`. After a cancelled step, the worker may not notice that you forgot to raise
         `version`.
         """
-        with self._calling() as steps:
+        with self._calling(is_work=True) as steps:
             return await self._run_step(steps, name, work, lambda: work(*args, **kwargs))
 
     async def _run_step(self, steps: Steps, name: str | Step, work: object, call: Callable[[], Any]) -> Any:
@@ -57,9 +58,13 @@ class AsyncJob(BaseJob[Data]):
         own = Work(name, work)
         try:
             if (saved := await steps.begin(own)) is None:
-                with steps.running(own):
-                    result = call()
-                    own.result = await result if inspect.isawaitable(result) else result
+                try:
+                    with steps.running(own):
+                        result = call()
+                        own.result = await result if inspect.isawaitable(result) else result
+                except Exception:
+                    await steps.await_turn(own)
+                    raise
                 steps.check_result(own)
                 saved = await steps.save(own)
             return steps.result_of(own, saved)
@@ -75,17 +80,17 @@ class AsyncJob(BaseJob[Data]):
 
     async def sleep(self, name: str, duration: Duration) -> None:
         """Ends the attempt with JobSuspended. After `duration`, the handler runs again, and this call then returns."""
-        with self._calling() as steps:
+        with self._calling(is_work=False) as steps:
             await steps.sleep(name, duration)
 
     async def wait_for(self, name: str, *, timeout: Duration) -> Message | None:
         """Waits like `sleep` for the message that `queue.send` gives this name. Returns None after the timeout."""
-        with self._calling() as steps:
+        with self._calling(is_work=False) as steps:
             return await steps.wait_for(name, timeout)
 
     async def wait_for_any(self, name: str, messages: Iterable[str], *, timeout: Duration) -> Message | None:
         """Like `wait_for`, for the earliest of these messages. The message stays, so a later wait gets it too."""
-        with self._calling() as steps:
+        with self._calling(is_work=False) as steps:
             return await steps.wait_for_any(name, messages, timeout)
 
     async def children(self, name: str, jobs: Iterable[Fields]) -> list[Any]:
@@ -94,7 +99,7 @@ class AsyncJob(BaseJob[Data]):
             listed = self._checked_children(jobs)
         except WrongTypeError as error:
             await self._attempt.steps.ending.mistaken(name, error)
-        with self._calling() as steps:
+        with self._calling(is_work=True) as steps:
             return await steps.children(name, listed)
 
     async def together(self, *branches: Callable[[], object]) -> list[Any]:
@@ -103,8 +108,8 @@ class AsyncJob(BaseJob[Data]):
         Returns their results in this order, or raises the error of the first one in this order that has failed. A
         failed branch does not stop the others, so run a step that you cannot undo after `together`.
 
-        If a step's error is not saved and ends a branch, the attempt fails. No further step begins, not even in an
-        `except`. If `together` runs inside a step, that step's work fails instead of the attempt.
+        If a step's error is not saved and ends a branch, the attempt fails. A step in an `except` begins only when no
+        attempt is left. If `together` runs inside a step, that step's work fails instead of the attempt.
 
         Give functions, such as `lambda: job.step("pack", pack)`. A cancellation of the caller cancels all branches.
         """
@@ -120,7 +125,7 @@ class AsyncJob(BaseJob[Data]):
             except BaseException as error:  # A task would pass SystemExit on to the event loop.
                 branch.error = error
 
-        with self._calling() as steps:
+        with self._calling(is_work=False) as steps:
             begun = await steps.begin_branches(branches)
             tasks = {spawn(run(branch), contextvars.copy_context()): branch for branch in begun}
             for task in tasks:  # A task that is cancelled before it begins runs no `finally`.
@@ -140,9 +145,10 @@ class AsyncJob(BaseJob[Data]):
         await self._attempt.steps.progress(value)
 
     @contextlib.contextmanager
-    def _calling(self) -> Iterator[Steps]:
-        """Yields the attempt's steps. The block counts as a running step or wait, for the warning about overlaps."""
-        with (steps := self._attempt.steps).together.calling():
+    def _calling(self, *, is_work: bool) -> Iterator[Steps]:
+        """Yields the attempt's steps. The block counts as an open call. `is_work` marks a step or children."""
+        steps = self._attempt.steps
+        with steps.overlaps.calling(steps.together.scope, is_work):
             yield steps
 
     def _abort(self) -> None:

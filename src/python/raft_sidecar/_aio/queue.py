@@ -155,7 +155,7 @@ class AsyncQueue(Generic[Data, Result]):
             job.data = self._data_of(job.data)
             with nullcontext() if around is None else surrounded(around(job)):
                 result = chosen(job)
-                return self._checked_result(await result if inspect.isawaitable(result) else result)
+                return self._checked_result(attempt, await result if inspect.isawaitable(result) else result)
 
         worker = AsyncWorker(
             self._cores(), self.name, handler_of(handler, run), slots, grace, on_error, version=version
@@ -347,12 +347,14 @@ class AsyncQueue(Generic[Data, Result]):
         if data is not _UNCHANGED:
             self._json.round_trips.check_data(self.name, self._data_type, data)
 
-    def _checked_result(self, result: Any) -> Any:
+    def _checked_result(self, attempt: Attempt, result: Any) -> Any:
         """Returns a handler's result. Raises a final JobError if storing the result as JSON would change it."""
         try:
             self._json.round_trips.check_values(self._result_type, result, "result")
         except WrongTypeError as error:  # Another attempt would repeat work that has succeeded.
-            raise JobError(f"The handler has succeeded, but its result cannot be saved. {error}", "never") from None
+            message = f"The handler has succeeded, but its result cannot be saved. {error}"
+            attempt.refused_result = JobError(message, "never")
+            raise attempt.refused_result from None
         return result
 
     def _data_of(self, value: Any) -> Data:

@@ -33,6 +33,7 @@ from .outcomes import (
     released,
     replacement_of,
     unstorable,
+    with_work_done,
 )
 from .patience import Patience
 from .spoiled_jobs import SpoiledJobs
@@ -66,12 +67,12 @@ class Attempt:
         """Why the attempt was aborted, or None. After an abort, the handler's result or error is ignored."""
         self.on_abort: Callable[[], object] | None = None
         self.on_error: OnError | None = caller.on_error
-        self.warned: set[str] = set()
-        """Keys of the warnings that the worker has already reported, so that each is reported once."""
         self.version = self.worker_version = 1
         self.has_returned = False
         self.has_work_ended = False
         """Whether the handler and its steps have ended. The progress may not be written yet."""
+        self.refused_result: JobError | None = None
+        """Set if the handler has succeeded, but its result does not fit the queue's type."""
         self.mark: object | None = None
         """The object that marks asyncio tasks as belonging to this handler."""
         self.trace: Trace | None = None
@@ -86,7 +87,7 @@ class Attempt:
     @property
     def errors(self) -> StepErrors:
         """The errors that this attempt's steps and waits have raised. Created on first use."""
-        self._errors = self._errors or StepErrors(self.report, self.warned)
+        self._errors = self._errors or StepErrors()
         return self._errors
 
     @property
@@ -156,8 +157,8 @@ class Attempt:
         except Exception as error:  # A broken tracer must not leave the job running.
             self.report(error)
         outcome = outcome or await self._run(handler)
-        if self._steps is not None and self._steps.callers.has_refused_work and (hold := self._steps.ending.suspension):
-            self.spoiled_jobs.add(self.text, hold)
+        if self._steps is not None and self._steps.callers.has_refused_work and "held" in outcome.fields:
+            self.spoiled_jobs.add(self.text, outcome)
         return outcome
 
     async def _run(self, handler: Handler) -> Outcome:
@@ -180,12 +181,15 @@ class Attempt:
             await self.steps.close(self._end_of(raised))
         if self.state != "open" or _is_shutdown(raised):
             return released()
-        if self._steps is not None and self._steps.ending.suspension is not None:
-            return self._steps.ending.suspension
+        # Any further run would repeat the work of that step, so it does not matter how the handler has ended.
+        if self._steps is not None and (refusal := self._steps.refused_result) is not None:
+            return self._fail(refusal, with_work_done(self.errors.failure_of(refusal)))
+        if self._steps is not None and (ending := self._steps.ending).suspension is not None:
+            return ending.suspension if ending.error is None else self._fail(ending.error, ending.suspension)
+        if self.refused_result is not None:
+            return self._fail(self.refused_result, with_work_done(failure_of(self.refused_result)))
         if raised is not None:
-            self._error = raised
-            self.report(raised)
-            return failure_of(raised) if self._errors is None else self._errors.failure_of(raised)
+            return self._fail(raised, failure_of(raised) if self._errors is None else self._errors.failure_of(raised))
         if self._steps is not None:
             self._steps.errors.go_on(self._steps.errors.handler)
         try:
@@ -194,9 +198,13 @@ class Attempt:
             return Outcome("done", line=line)
         except Exception as error:
             failure = unstorable(f"its result or a change of on_finish is not JSON: {text_of(error)}")
-            self._error = TypeError(failure.fields["error"])
-            self.report(self._error)
-            return failure
+            return self._fail(TypeError(failure.fields["error"]), failure)
+
+    def _fail(self, error: BaseException, failure: Outcome) -> Outcome:
+        """Reports the error that fails the attempt, and returns its outcome."""
+        self._error = error
+        self.report(error)
+        return failure
 
     def _end_of(self, raised: BaseException | None) -> Stop | None:
         """Returns how the handler has ended the job: by returning, or by its last failure.

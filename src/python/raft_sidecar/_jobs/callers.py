@@ -81,7 +81,7 @@ class Callers:
     def note_refusal(self) -> None:
         """Sets `is_refused` on the steps around the caller, so that they save no outcome.
 
-        Call it when a nested step or wait is refused because the job is held (paused).
+        Call it when a nested step or wait is refused because the run is stopped, as for a hold.
         """
         with self._lock:
             for work in self._of_handler if self.is_in_pool else [self.work]:

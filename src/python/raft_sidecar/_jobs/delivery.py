@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import heapq
 import itertools
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from contextvars import Context, ContextVar
 from dataclasses import dataclass, field
 from typing import Any
@@ -48,6 +48,7 @@ class Delivery:
         self._places: list[_Place] = []
         self._asked = itertools.count()
         self._iterations_left = 0
+        self._on_rest: Callable[[], None] | None = None
 
     async def deliver(self, number: float, saving: Awaitable[Any] | None = None) -> Any:
         """Returns the result of `saving` when it is the turn of this number. Higher numbers wait until then."""
@@ -71,6 +72,11 @@ class Delivery:
     def is_reacting(self) -> bool:
         """Whether the handler's tasks still react to an outcome, as they will in every run."""
         return self._iterations_left > 0
+
+    def at_rest(self, callback: Callable[[], None]) -> None:
+        """Calls back once when the handler's tasks have come to rest, before they get the next outcome."""
+        self._on_rest = callback
+        self._wait_for_rest()
 
     async def catch_up(self) -> None:
         """New work waits for the replay. Otherwise the cancelled loser of a race would begin again in every run."""
@@ -104,9 +110,11 @@ class Delivery:
     def _check(self) -> None:
         self._iterations_left = 0 if self._is_resting() else self._iterations_left - 1
         if self._iterations_left:
-            self._check_soon()
-        else:
-            self._give_next()
+            return self._check_soon()
+        callback, self._on_rest = self._on_rest, None
+        if callback is not None:
+            callback()
+        self._give_next()
 
     def _is_resting(self) -> bool:
         """Only the loops of the standard library show which callbacks are about to run."""

@@ -1,6 +1,7 @@
 """Ends an attempt early, and refuses later steps and waits.
 
-The cause is a wait, a snooze, or a hold: the pause of a workflow whose handler cannot continue it.
+The cause is a wait, a snooze, a fallback (see fallbacks.py), or a hold: the pause of a workflow whose handler cannot
+continue it.
 """
 
 from __future__ import annotations
@@ -35,12 +36,16 @@ class Stop(NamedTuple):
 
 
 class Ending:
-    """Ends an attempt before its handler has finished: for a wait, a snooze, or because the job is held."""
+    """Ends an attempt before its handler has finished: for a wait, a snooze, a fallback, or a hold."""
 
-    def __init__(self, attempt: Owner, writes: Writes, callers: Callers, on_hold: Callable[[], None]) -> None:
+    def __init__(self, attempt: Owner, writes: Writes, callers: Callers, on_stop: Callable[[], None]) -> None:
         self.suspension: Outcome | None = None
-        self.is_held = False
-        self._attempt, self._writes, self._callers, self._on_hold = attempt, writes, callers, on_hold
+        """The outcome of the attempt, whatever the handler returns or raises."""
+        self.error: BaseException | None = None
+        """The error behind that outcome, if the outcome is a failure."""
+        self.stopped_for: str | None = None
+        """Why the run is stopped, such as "the hold". It refuses new calls, and ends when its steps are saved."""
+        self._attempt, self._writes, self._callers, self._on_stop = attempt, writes, callers, on_stop
         self._timer: asyncio.TimerHandle | None = None
 
     def suspend(self, what: str, suspension: Outcome) -> None:
@@ -56,15 +61,20 @@ class Ending:
             self._timer = asyncio.get_running_loop().call_later(_LINGERING, self._attempt.report, warning)
             self._attempt.abort(_reason_for(what))
 
-    def hold(self, reason: str, step: str | None, advice: str) -> None:
-        """Holds the job: it pauses, and tries again later without using an attempt.
+    def stop(self, what: str, outcome: Outcome, error: BaseException | None = None) -> None:
+        """Stops the run with this outcome, unless it has ended already.
 
-        The attempt is aborted only after its running steps are saved. Otherwise each try would repeat their work.
+        The attempt is aborted only after its running steps are saved. Otherwise the next run would repeat their work.
         """
         if self.suspension is None and self._attempt.reason is None:
-            self.suspension, self.is_held = hold_for(reason, step=step), True
+            self.stopped_for, self.suspension, self.error = what, outcome, error
+            self._on_stop()
+
+    def hold(self, reason: str, step: str | None, advice: str) -> None:
+        """Holds the job: it pauses, and tries again later without using an attempt."""
+        if self.suspension is None and self._attempt.reason is None:
             self._attempt.report(SidecarError(f"The job is held, because {reason}. {advice}", "job-held"))
-            self._on_hold()
+            self.stop("the hold", hold_for(reason, step=step))
 
     async def mistaken(self, name: str | None, error: Exception) -> NoReturn:
         """Holds the job for a misuse of its API, such as a step name that is used twice, and raises.
@@ -78,23 +88,23 @@ class Ending:
         raise error
 
     async def raise_if_ended(self) -> None:
-        """Raises if the attempt is aborted, or if the job is held (paused)."""
+        """Raises if the attempt is aborted, or if the run is stopped."""
         self._writes.raise_if_aborted()
-        if self.is_held:
+        if self.stopped_for:
             self._callers.note_refusal()
             await self.spare_other_steps()
-            self.raise_hold()
+            self.raise_stop()
 
-    def raise_hold(self) -> NoReturn:
-        """Raises JobSuspended, to stop the handler of a job that is held."""
-        raise_suspended(_reason_for("the hold"))
+    def raise_stop(self) -> NoReturn:
+        """Raises JobSuspended, to end the code of a run or a work that is stopped."""
+        raise_suspended(_reason_for(self.stopped_for or "the failed step"))
 
     async def spare_other_steps(self) -> None:
-        """If the job is held (paused), blocks the caller until the running steps are saved and the attempt is aborted.
+        """If the run is stopped, blocks the caller until the running steps are saved and the attempt is aborted.
 
         Raising JobSuspended earlier would make a task group cancel those steps.
         """
-        if self.is_held and self._attempt.mark is not None and self._callers.is_of_handler:
+        if self.stopped_for and self._attempt.mark is not None and self._callers.is_of_handler:
             await within(math.inf, self._writes.aborted)
 
     def close(self) -> None:

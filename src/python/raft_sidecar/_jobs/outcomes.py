@@ -159,6 +159,8 @@ def replacement_of(outcome: Outcome, refusal: SidecarError) -> Outcome | None:
         note = f"\nThe pause that the handler asked for was ignored: {refusal}"[: MAX_ERROR_LENGTH // 2]
         fields["error"] = fields["error"][: MAX_ERROR_LENGTH - len(note)] + note
         del fields["retryIn"]
+    elif "workDone" in fields and refusal.status != 413:  # A node of release 0.12 does not know this field.
+        del fields["workDone"]
     elif "stack" in fields:
         del fields["stack"]
     elif "deleteMeta" in fields:
@@ -172,7 +174,12 @@ def replacement_of(outcome: Outcome, refusal: SidecarError) -> Outcome | None:
 
 def unstorable(reason: str) -> Outcome:
     """Returns a final failure for a result that cannot be stored. Another attempt would repeat successful work."""
-    return for_good(f"The handler has succeeded, but {reason}")
+    return with_work_done(for_good(f"The handler has succeeded, but {reason}"))
+
+
+def with_work_done(failure: Outcome) -> Outcome:
+    """Returns the failure for work that has succeeded. No attempt follows, and an operator's retry counts as risky."""
+    return Outcome("failed", {**failure.fields, "retryIn": "never", "workDone": True})
 
 
 def for_good(error: str) -> Outcome:

@@ -7,12 +7,11 @@ deleted only if the code that got it has begun no step or wait since.
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Literal, TypeAlias, TypeVar
 
-from .._errors import JobError, SidecarError
+from .._errors import JobError
 from .._reports import text_of
 from .outcomes import MAX_ERROR_LENGTH, Outcome, causes_of, deciding_part_of, failure_of, stack_of
 from .records import FAILURE, Record
@@ -25,9 +24,21 @@ Kind: TypeAlias = Literal["mistake", "unsaved", "inner", "final"]
 another step. `final`: a saved failure of a step or of children.
 """
 
-_MAX_WARNINGS = 100
 _MAX_UNDONE = 1000
 """Limit on the saved failures that are undone together, because one change deletes a limited number of entries."""
+
+
+@dataclass(eq=False)
+class Unsaved:
+    """The error of a step without `attempts`. fallbacks.py explains what may follow it."""
+
+    error: Exception
+    scope: Scope
+    """The code that has got the error. When a `together` ends, the code around it gets the errors of its branches."""
+    save: Callable[[], Awaitable[object]]
+    """Saves the error as the final failure of its step."""
+    is_relied_on: bool = False
+    """An earlier run has continued after this error, as the libraries of release 0.12 did."""
 
 
 @dataclass(eq=False)
@@ -39,8 +50,8 @@ class Scope:
 
     undoable: list[str] = field(default_factory=list)
     """Names of failed steps that a retry may run again, because no step or wait has begun since they failed."""
-    unsaved: str | None = None
-    """The name of a step that has raised an error which was not saved."""
+    unsaved: list[Unsaved] = field(default_factory=list)
+    """Only the handler or a step's work has these errors. They include those of its branches."""
     outer: Scope | None = None
     """The scope that has started this branch with `together`. None if this scope is not a branch."""
     interruption: BaseException | None = None
@@ -48,6 +59,8 @@ class Scope:
 
     Only the handler or a step's work has one. While it is set, that code may start no further step.
     """
+    is_stopped: bool = False
+    """This work has reached a fallback too early. It fails with `interruption`, whatever it returns or raises."""
     calls: int = 0
     open_calls: int = 0
     _earlier_calls: int = 0
@@ -61,6 +74,15 @@ class Scope:
     def _calls_around(self) -> int:
         """The number of steps and waits that this scope and its enclosing scopes have begun."""
         return self.calls + (0 if self.outer is None else self.outer._calls_around)
+
+    def is_within(self, other: Scope) -> bool:
+        """Whether this scope is the other one, or one of its branches at any depth."""
+        return self is other or (self.outer is not None and self.outer.is_within(other))
+
+    @property
+    def caught(self) -> list[Unsaved]:
+        """The unsaved errors that this code has got, or the code around it. Those of other branches are left out."""
+        return [one for one in self.root.unsaved if self.is_within(one.scope)]
 
     def new_branch(self) -> Scope:
         """Returns the scope for one branch of a `together` that this scope calls."""
@@ -92,9 +114,8 @@ class _Origin:
 class StepErrors:
     """Records which step has raised each error of an attempt, to decide which steps a retry runs again."""
 
-    def __init__(self, report: Callable[[BaseException], None], warned: set[str]) -> None:
+    def __init__(self) -> None:
         self.handler = Scope()
-        self._report, self._warned = report, warned
         self._origins: dict[int, _Origin] = {}
         self._futile: set[str | None] = set()
         """Failed steps that a retry must not run again, because another branch of their `together` fails anyway."""
@@ -144,7 +165,6 @@ class StepErrors:
         relying: Scope | None = scope
         while relying is not None:
             relying.undoable, relying = [], relying.outer
-        self.warn_of_unsaved(scope)
 
     def undo_all_or_none(self, errors: list[BaseException], scope: Scope) -> None:
         """Lets a retry rerun the failed steps of a `together` only if all `errors` come from steps that may rerun.
@@ -156,18 +176,6 @@ class StepErrors:
         if not all(causes):
             self._futile.update(origin.step for origins in causes for origin in origins)
             scope.undoable = []
-
-    def warn_of_unsaved(self, scope: Scope) -> None:
-        """Warns if the code of `scope` continues after a step's error that was not saved."""
-        step, scope.unsaved = scope.unsaved, None
-        # Warn only once per step. Digits are removed, so that the numbered steps of a loop share one warning.
-        if step is None or (key := re.sub(r"\d+", "", step)) in self._warned or len(self._warned) == _MAX_WARNINGS:
-            return
-        self._warned.add(key)
-        problem = f'The handler continues after an error of the step "{step}" that is not saved'
-        remedy = f'give the step attempts, as in Step("{step}", attempts=1), so that its failure is saved'
-        message = f"{problem}. A later run repeats the step, and may take another path: {remedy}"
-        self._report(SidecarError(message, "step-error-unsaved"))
 
     def failure_of(self, error: BaseException) -> Outcome:
         """Returns the outcome for the error that has ended the handler, with the steps that a retry runs again."""

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import math
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from typing import Any, NoReturn
@@ -24,13 +25,15 @@ from .branches import Branches
 from .callers import Callers
 from .delivery import Delivery
 from .ending import Ending, Stop
+from .fallbacks import Fallbacks
 from .missing_calls import MissingCalls
 from .outcomes import Outcome, is_caused_by_exit
+from .overlaps import Overlaps
 from .pin import Pin
 from .progress import PATIENCE, Progress
 from .records import Mark, Record, Records, now_ms, number_of
 from .result_type import result_type_of
-from .step_errors import Kind, Scope, StepErrors
+from .step_errors import Kind, Scope, StepErrors, Unsaved
 from .together import Branch, Together, refuse_wrong_branches
 from .versions import has_saved
 from .waits import MAX_WAITS, Wait, length_of, messages_of, suspension_for
@@ -60,6 +63,10 @@ class Steps:
         self.branches = Branches(self.callers)
         self.ending = Ending(attempt, self._writes, self.callers, self._suspend_soon)
         self.together = Together(attempt, errors, self.callers)
+        self.overlaps = Overlaps(self._delivery, self._job)
+        self.refused_result: JobError | None = None
+        """Set when a step's work has succeeded, but its result cannot be stored. The job then fails with this error."""
+        self._fallbacks = Fallbacks(attempt, errors, self.callers, self.ending)
         self._missing = MissingCalls(attempt, self._records)
         self._pin = Pin(attempt, self._writes, self.branches)
         self._blocked: dict[str, None] = {}
@@ -85,11 +92,13 @@ class Steps:
     async def begin(self, work: Work) -> Record | None:
         """Begins a step. Returns its saved record, or raises its saved failure. Returns None if its work must run."""
         work.caller = await self._claim("step", work.name)
+        work.outer = self.callers.work
         async with self._checking(work.name):
-            work.check(self.callers.work)
+            work.check()
             if not callable(work.function):
                 raise TypeError(f'Cannot run the step "{work.name}": give its work as a function')
         name = work.name = self._records.name_for("step", work.name)
+        self.overlaps.runs(work.scope)
         work.is_counted, work.mark = True, self._made("step", name)
         self._enter()
         if (saved := self._records.get(records.SUCCESS, name)) is not None:
@@ -109,8 +118,11 @@ class Steps:
         while not session.validity.is_valid and self._attempt.reason is None:
             await within(math.inf, session.next_confirmation, self._writes.aborted)
         self._writes.raise_if_aborted()
-        if self.ending.is_held and self._is_over:
-            self.ending.raise_hold()
+        if self.overlaps.is_late:  # The replay has shown that an earlier run has handled a failure meanwhile.
+            with self._not_counted():
+                await self._refuse_if_late(name)
+        if self.ending.stopped_for and self._is_over:
+            self.ending.raise_stop()
         work.start_ms = now_ms()
         return None
 
@@ -121,8 +133,14 @@ class Steps:
         An error that must be saved is not raised, but kept in `work.error` for `save`.
         """
         try:
-            with self.callers.running(work):
-                yield
+            try:
+                with self.callers.running(work):
+                    yield
+            except (asyncio.CancelledError, GeneratorExit):
+                raise
+            except BaseException:
+                if not work.scope.is_stopped or self._attempt.reason is not None:
+                    raise
             if work.scope.interruption is not None:  # The work has caught it.
                 raise work.scope.interruption
         except Exception as error:
@@ -133,7 +151,7 @@ class Steps:
                 raise
             work.is_final = work.is_last(error) or self.errors.has_cause(error, "final")
             if not work.is_final and not work.has_attempts and not is_caused_by_exit(error):
-                work.caller.unsaved = work.name
+                work.error, work.is_unsaved = error, True
                 self.errors.note(error, "unsaved" if work.caller.root is self.errors.handler else "inner", work.name)
                 raise
             work.error, work.error_record = error, self.errors.record_of(error)
@@ -144,16 +162,19 @@ class Steps:
             if work.error is None and not work.is_refused:
                 self._writes.json.round_trips.check_values(self._type_of(work), work.result, "result")
         except WrongTypeError as cause:
-            error = JobError(f'Cannot save the step "{work.name}": {cause}', "never")
-            self._unsavable = self.errors.note(error, "mistake", work.name)
-            raise error from None
+            raise self._refused(work, JobError(f'Cannot save the step "{work.name}": {cause}', "never")) from None
+
+    async def await_turn(self, work: Work) -> None:
+        """Lets the handler's tasks react to an unsaved error alone, as to any other outcome."""
+        if work.is_unsaved:
+            await self._delivery.deliver(self._records.highest + 0.5)
 
     async def save(self, work: Work) -> Record:
         """Saves a step's outcome. Returns the record, or raises the failure, exactly as later attempts will get it."""
         self._attempt.abort_if_exiting(work.error)
         self._writes.raise_if_aborted()
         if work.is_refused:
-            self.ending.raise_hold()
+            self.ending.raise_stop()
         work.mark = self.branches.confirmed(work.mark)
         if work.error is None:
             self.errors.go_on(work.scope)
@@ -183,7 +204,15 @@ class Steps:
         """Stops counting the step as in progress. A second call does nothing."""
         if work.is_counted:
             work.is_counted = False
+            if work.is_unsaved and (error := work.error) is not None:
+                save = functools.partial(self._save_error, work, error)
+                work.caller.root.unsaved.append(Unsaved(error, work.caller, save))
             self._leave()
+
+    async def _save_error(self, work: Work, error: Exception) -> None:
+        """Saves an error that the calling code has already got, as the final failure of its step."""
+        work.error_record, work.mark = self.errors.record_of(error), self.branches.confirmed(work.mark)
+        await self._save_record(work, records.FAILURE, {"n": self._records.take_number()})
 
     def _type_of(self, work: Work) -> Any:
         """Returns the declared type of a step's result: `returns`, or else the annotation of its function."""
@@ -196,8 +225,15 @@ class Steps:
         try:
             return await work.save(self._writes, prefix, head)
         except JobError as refusal:
-            self._unsavable = self.errors.note(refusal, "mistake", work.name)
-            raise
+            raise self._refused(work, refusal) from None
+
+    def _refused(self, work: Work, refusal: JobError) -> JobError:
+        """Notes that a step's outcome cannot be saved, and returns the error for its caller."""
+        if work.error is None:
+            refusal = JobError(f"{refusal}\nThe work of the step has succeeded, and a retry would repeat it.", "never")
+            self.refused_result = self.refused_result or refusal
+        self._unsavable = self.errors.note(refusal, "mistake", work.name)
+        return refusal
 
     async def _pause(self, work: Work, length: float) -> NoReturn:
         """Suspends the job for a backoff of this length before the failed step's next try."""
@@ -240,6 +276,8 @@ class Steps:
         elif mark == "threaded" and self.together.scope.outer is not None:
             self._pin.threaded_waits.append(wait.name)
         if (saved := self._records.get(prefix, wait.name)) is None:
+            if self.overlaps.must_wait and not self._records.is_open(wait.kind, wait.name):
+                await self._wait_for_rest(wait.name)
             await self._wait(wait)
         with self._counted():
             await self._delivery.deliver(number_of(saved))
@@ -273,8 +311,8 @@ class Steps:
         self._suspending = None
         if self._in_progress:
             return
-        if self.ending.is_held:
-            self.ending.abort("the hold")
+        if self.ending.stopped_for:
+            self.ending.abort(self.ending.stopped_for)
         elif self._missing:
             if self._end or self._blocked or self._waits:
                 self._suspending = spawn(self._hold_unless_moved())
@@ -304,8 +342,10 @@ class Steps:
         """Checks the arguments of `together`, and returns a branch for each function. Raises if no step may begin."""
         async with self._checking(None):
             refuse_wrong_branches(functions)
-        await self._refuse_if_stopped()
-        return self.together.begin(functions)
+        await self._refuse_if_stopped(may_fall_back=True)
+        branches = self.together.begin(functions)
+        self.overlaps.forks([branch.scope for branch in branches])
+        return branches
 
     def end_branch(self, branch: Branch) -> None:
         """Notes that a branch of `together` has ended, which may let an open wait suspend the job."""
@@ -320,6 +360,39 @@ class Steps:
         """
         await self._refuse_if_stopped()
         return self.together.results_of(branches)
+
+    # Calls that follow a failure
+
+    async def _refuse_fallback(self, name: str) -> None:
+        """Raises for a new call that follows an unsaved error, and stops its code. See fallbacks.py."""
+        if not (scope := self.together.scope).root.unsaved:
+            return
+        await self.together.until_errors_pass(scope)
+        await self._refuse_if_stopped(may_fall_back=True)
+        if self._fallbacks.is_due(scope):
+            self._enter()
+            # A task group may cancel the caller, so the errors are saved in a task of their own.
+            spawn(self._fallbacks.restart(scope.root)).add_done_callback(lambda _: self._leave())
+        else:
+            self._fallbacks.postpone(scope.root, name)
+        await self._refuse()
+
+    async def _wait_for_rest(self, name: str) -> None:
+        """Blocks a new call that handles a failure, until the other tasks have no step left. See overlaps.py."""
+        ends = [self._returned, self.together.interrupted] if self.callers.work is None else []
+        with self.together.stopped(), self.overlaps.blocked() as released:
+            await within(math.inf, released, self._writes.aborted, *ends)
+        await self._refuse_if_stopped()
+        await self._refuse_fallback(name)  # A step of those tasks may have failed meanwhile.
+
+    async def _refuse_if_late(self, name: str) -> None:
+        """Raises for a new step that would run after the handling of a failure, which it should have preceded."""
+        if self.overlaps.clashes:
+            reason = f"a branch has reached {dumps(name)} while other code handles a failed step"
+            self.ending.hold(reason, name, "Run the branches with `job.together`, and not as tasks of your own")
+        elif not self._attempt.has_returned or self.callers.work is not None:
+            return
+        await self._refuse()
 
     # Checks that a job repeats the steps of its earlier runs
 
@@ -339,6 +412,13 @@ class Steps:
 
         First this run must repeat the calls of earlier runs, and the job's version must be saved.
         """
+        if self.overlaps.clashes:
+            with self._not_counted():
+                await self._refuse_if_late(name)
+        if self.overlaps.must_wait:
+            with self._not_counted():
+                await self._wait_for_rest(name)
+        self.overlaps.begins()
         if self._missing:
             self._blocked[name] = None
             self._leave()
@@ -449,11 +529,8 @@ class Steps:
         try:
             children.refuse_other_list(name, earlier, own, children.ADVICE_FOR_MISSING)
         except ValueError as error:
-            self._leave()  # The hold waits for all calls in progress.
-            try:
+            with self._not_counted():
                 await self.ending.mistaken(name, self.errors.note(error, "unsaved", name))
-            finally:
-                self._enter()
 
     # Progress
 
@@ -506,7 +583,7 @@ class Steps:
             return True
         if (work := self.callers.work) is not None:  # The work of a step that still runs may call further steps.
             return work.is_refused
-        return self.ending.is_held or (self._attempt.has_returned and not self._missing)
+        return bool(self.ending.stopped_for) or (self._attempt.has_returned and not self._missing)
 
     async def _refuse(self) -> NoReturn:
         """Raises for a call that cannot continue.
@@ -515,18 +592,26 @@ class Steps:
         """
         await asyncio.sleep(0)
         await self.ending.raise_if_ended()
-        if (error := self._unsavable or self.together.scope.root.interruption) is not None:
+        if (root := self.together.scope.root).is_stopped:
+            self.ending.raise_stop()
+        if (error := self._unsavable or root.interruption) is not None:
             raise error
         raise RuntimeError("Cannot continue a job whose handler has returned: await each step and wait")
 
-    async def _refuse_if_stopped(self) -> None:
-        """Raises if the caller may begin no more steps or waits, as after an abort or an unsaved error of a branch."""
-        if self._is_over or self._unsavable is not None or self.together.scope.root.interruption is not None:
+    async def _refuse_if_stopped(self, may_fall_back: bool = False) -> None:
+        """Raises if the caller may begin no more steps or waits, as after an abort or an unsaved error of a branch.
+
+        `may_fall_back` spares code that has caught such an error, if no later attempt would run its `except`.
+        """
+        if self._is_over or self._unsavable is not None:
+            await self._refuse()
+        is_interrupted = (scope := self.together.scope).root.interruption is not None
+        if is_interrupted and not (may_fall_back and scope.caught and self._fallbacks.is_due(scope)):
             await self._refuse()
 
     async def _claim(self, call: str, name: str) -> Scope:
         """Checks that a step or wait may begin, and that its name is unused. Returns the caller's error tracker."""
-        await self._refuse_if_stopped()
+        await self._refuse_if_stopped(may_fall_back=True)
         cannot = f"Cannot call {call} with the name {name!r:.200}"
         async with self._checking(name):
             records.require_name(cannot, name)
@@ -537,9 +622,15 @@ class Steps:
             ):  # The wait and the step would wait for each other.
                 raise RuntimeError(f'{cannot} within the step "{outer.name}": call it before or after the step')
         self._names.add(name)
+        if (scope := self.together.scope).root.unsaved:
+            if scope.root.interruption is not None or not has_saved(self._job, name):
+                await self._refuse_fallback(name)
+            for unsaved in scope.caught:
+                unsaved.is_relied_on = True
         settle(self._next_call)
         self.together.warn_of_overlap()
-        self.errors.go_on(scope := self.together.scope)
+        self.overlaps.replays(name)
+        self.errors.go_on(scope)
         return scope
 
     @contextlib.asynccontextmanager
@@ -561,6 +652,15 @@ class Steps:
             raise
         finally:
             self._leave()
+
+    @contextlib.contextmanager
+    def _not_counted(self) -> Iterator[None]:
+        """Interrupts a call in progress during the block, so that the job can be suspended or held."""
+        self._leave()
+        try:
+            yield
+        finally:
+            self._enter()
 
     def _enter(self) -> None:
         """Counts one more call as in progress, which keeps the job from being suspended."""

@@ -3,6 +3,7 @@
 `together` saves nothing itself. A branch with a saved failure fails again in each run, while the other branches
 continue after their waits. An unsaved error is different: the next run repeats the step, which may then succeed. So
 after such an error, the handler or step that has called `together` may begin no further step or wait, and fails.
+Only the last attempt goes on to its `except`, as fallbacks.py explains.
 """
 
 from __future__ import annotations
@@ -43,6 +44,8 @@ class Branch:
     function: Callable[[], Any]
     scope: Scope
     outer: Branch | None
+    running: set[Branch]
+    """The branches of the same `together` that have not ended."""
     result: Any = None
     error: BaseException | None = None
     is_cancelled: bool = False
@@ -75,8 +78,9 @@ class Together:
         """Creates a branch for each function of a `together`, and registers the branches as open."""
         scope, outer = self.scope, self._own_branch
         self.warn_of_overlap()
-        self._errors.warn_of_unsaved(scope)
-        branches = [Branch(function, scope.new_branch(), outer) for function in functions]
+        running: set[Branch] = set()
+        branches = [Branch(function, scope.new_branch(), outer, running) for function in functions]
+        running.update(branches)
         self._open.update(branches)
         if outer is not None:
             outer.stops += len(branches)
@@ -87,12 +91,17 @@ class Together:
         self._open.remove(branch)
         if branch.outer is not None:
             branch.outer.stops -= 1
-        if branch.error is None:
-            self._errors.warn_of_unsaved(branch.scope)
-        elif (root := branch.scope.root).interruption is None and self._may_not_repeat(branch, branch.error):
+        root = branch.scope.root
+        if branch.error is not None and root.interruption is None and self._may_not_repeat(branch, branch.error):
             root.interruption = branch.error
             if root is self._errors.handler:
                 settle(self.interrupted)
+        branch.running.remove(branch)
+        if not branch.running and (outer := branch.scope.outer) is not None:
+            running = {one.scope for one in self._open} if root.unsaved else set()
+            for unsaved in root.unsaved:
+                if unsaved.scope.outer is outer and unsaved.scope not in running:
+                    unsaved.scope = outer
 
     def results_of(self, branches: Sequence[Branch]) -> list[Any]:
         """Returns the results of the ended branches, or raises the error of the first failed one in their order."""
@@ -106,14 +115,28 @@ class Together:
     def _may_not_repeat(self, branch: Branch, error: BaseException) -> bool:
         """Whether a later run might not get the error that has ended this branch, because the error is not saved.
 
-        `scope.unsaved` also reveals an unsaved error that the branch has caught and replaced with another.
+        The branch may also have caught an unsaved error, and replaced it with another.
         """
         if self._attempt.reason is not None or isinstance(error, JobSuspended):
             return False
         if branch.is_cancelled and isinstance(error, asyncio.CancelledError):
             return False
         is_unsaved = any(self._errors.has_cause(error, kind) for kind in _UNSAVED_KINDS)
-        return is_unsaved or branch.scope.unsaved is not None or not isinstance(error, Exception)
+        has_caught = any(one.scope is branch.scope for one in branch.scope.root.unsaved)
+        return is_unsaved or has_caught or not isinstance(error, Exception)
+
+    async def until_errors_pass(self, scope: Scope) -> None:
+        """Gives other branches at most a second to end with their unsaved errors, before this scope makes a new call.
+
+        Otherwise chance would decide whether the call counts as a fallback, or is interrupted and saves nothing.
+        """
+        root = scope.root
+        for _ in range(_TICKS):
+            if root.interruption is not None or scope.caught or self._attempt.reason is not None:
+                return
+            if {branch.scope for branch in self._open}.isdisjoint(one.scope for one in root.unsaved):
+                return
+            await asyncio.sleep(_TICK)
 
     # A wait must not end the attempt before the other branches have made their calls, because the awaited event may
     # depend on such a call.
@@ -149,7 +172,7 @@ class Together:
                 return
             await asyncio.sleep(_TICK)
 
-    # Calls that overlap outside `together`
+    # Calls of threads that overlap outside `together`. For asyncio, see overlaps.py.
 
     @contextlib.contextmanager
     def calling(self) -> Iterator[None]:

@@ -44,6 +44,8 @@ class Work:
         self.name, self.returns = self._step.name, self._step.returns
         self.scope, self.caller = Scope(), Scope()
         """The scope of the work, and that of the code that has called the step."""
+        self.outer: Work | None = None
+        """The step whose work has called this one."""
         self.earlier: Record | None = None
         """The record of the tries that have failed before."""
         self.start_ms = 0
@@ -51,10 +53,10 @@ class Work:
         self.result: Any = None
         self.error: Exception | None = None
         self.error_record: Record = {}
-        self.is_counted = self.is_final = False
+        self.is_counted = self.is_final = self.is_unsaved = False
         self.mark: Mark | None = None
         self.is_refused = False
-        """A hold has refused a call of the work. Its outcome says nothing then, and is not saved."""
+        """A stop of the run has refused a call of the work. Its outcome says nothing then, and is not saved."""
         self.has_attempts = self._step.attempts is not None
         self._min_backoff = self._max_backoff = 0.0
 
@@ -63,7 +65,11 @@ class Work:
         """It includes this one."""
         return int((self.earlier or {}).get("attempts", 0)) + 1
 
-    def check(self, outer: Work | None) -> None:
+    @property
+    def is_last_try(self) -> bool:
+        return self._step.attempts is not None and self.tries >= self._step.attempts
+
+    def check(self) -> None:
         if (step := self._step).attempts is None:
             if (step.min_backoff, step.max_backoff) != (Step.min_backoff, None):
                 raise ValueError(f'Cannot run the step "{self.name}" with a backoff alone: give it attempts, too')
@@ -71,13 +77,15 @@ class Work:
         cannot = f'Cannot run the step "{self.name}" with {step.attempts!r} attempts'
         if not isinstance(step.attempts, int) or step.attempts < 1:
             raise ValueError(f"{cannot}: give a whole number from 1")
-        if step.attempts > 1 and outer is not None:  # Its pause and the outer step would wait for each other.
+        if (
+            step.attempts > 1 and (outer := self.outer) is not None
+        ):  # Its pause and the outer step would wait for each other.
             raise RuntimeError(f'{cannot} within the step "{outer.name}": give the attempts to the outer step')
         self._min_backoff = length_of(step.min_backoff)
         self._max_backoff = max(self._min_backoff, 3600) if step.max_backoff is None else length_of(step.max_backoff)
 
     def is_last(self, error: Exception) -> bool:
-        return retry_in_of(error) == "never" or (self._step.attempts is not None and self.tries >= self._step.attempts)
+        return retry_in_of(error) == "never" or self.is_last_try
 
     def pause(self) -> float:
         """A JobError may choose the pause before the next try, as it does for a job."""

@@ -59,7 +59,6 @@ class LocalWorker:
     """Attempts whose handlers run."""
     unfinished: set[Attempt] = field(default_factory=set)
     """Attempts that the worker still waits for."""
-    warned: set[str] = field(default_factory=set)
     patience: Patience = field(default_factory=Patience)
     spoiled_jobs: SpoiledJobs = field(default_factory=SpoiledJobs)
 
@@ -180,7 +179,7 @@ class Workers:
         worker = max(free, key=lambda one: (one.version >= version, _free_slots(one)), default=None)
         if worker is None:
             return False
-        attempt.on_error, attempt.warned = worker.on_error, worker.warned
+        attempt.on_error = worker.on_error
         attempt.worker_version, attempt.patience = worker.version, worker.patience
         attempt.spoiled_jobs = worker.spoiled_jobs
         worker.running.add(attempt)

@@ -31,7 +31,6 @@ class Owner(Protocol):
     has_returned: bool
     has_work_ended: bool
     mark: object | None
-    warned: set[str]
     version: int
     worker_version: int
     patience: Patience

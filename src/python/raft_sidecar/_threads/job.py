@@ -39,7 +39,8 @@ class Job(BaseJob[Data]):
         """Runs `work(*args, **kwargs)`, and saves its result as JSON. Later attempts get the saved result instead.
 
         The result has the type that `work` or `Step(name, returns=…)` declares, and is otherwise plain JSON.
-        To repeat the work when it fails, give `Step(name, attempts=5)` as the name.
+        To repeat the work when it fails, give `Step(name, attempts=5)` as the name. Otherwise the job's next attempt
+        repeats it, and a step or wait that follows its caught error begins only when no attempt is left.
 
         Run parallel steps with `together`. With your own threads, the worker may not notice that you forgot to raise
         `version`.
@@ -92,8 +93,8 @@ class Job(BaseJob[Data]):
         Returns their results in this order, or raises the error of the first one in this order that has failed. A
         failed branch does not stop the others, so run a step that you cannot undo after `together`.
 
-        If a step's error is not saved and ends a branch, the attempt fails. No further step begins, not even in an
-        `except`. If `together` runs inside a step, that step's work fails instead of the attempt.
+        If a step's error is not saved and ends a branch, the attempt fails. A step in an `except` begins only when no
+        attempt is left. If `together` runs inside a step, that step's work fails instead of the attempt.
 
         Each thread gets a copy of the `contextvars` context. Every run gets the same outcomes, but in any order.
         """

@@ -146,7 +146,7 @@ class Queue(Generic[Data, Result]):
                 try:
                     job.data = self._inner._data_of(job.data)
                     with contextlib.nullcontext() if around is None else surrounded(around(job)):
-                        outcome = self._inner._checked_result(refuse_awaitable(chosen(job))), None
+                        outcome = self._inner._checked_result(attempt, refuse_awaitable(chosen(job))), None
                 except BaseException as raised:
                     outcome = None, raised
                 bridge.post(lambda: settle(ended, outcome))

@@ -213,7 +213,7 @@ class Asyncio(Case):
                 return await queue.result((await queue.add()).id)
 
         self.assertEqual((self.run_with_client(work), runs), ([None, "saved", ["child"]], [1]))
-        self.assertEqual([error.code for error in self.reports], ["calls-overlap"])
+        self.assertEqual(self.reports, [])
 
     def test_hooks_get_commands_and_leadership_on_the_event_loop(self):
         async def main():
