@@ -11,6 +11,7 @@ export type Cancel = () => void
 
 // Copy the real timers now. Test tools later replace the globals, and some also the exports of node:timers.
 const { setTimeout, clearTimeout, setImmediate } = timers
+const { nextTick } = process
 /**
  * Whether the timers are real. They are fake if a test runner's set-up file has faked them before this file was loaded.
  * In a Cloudflare Worker, the real `setImmediate` is a bound function.
@@ -60,6 +61,11 @@ export function inBackgroundAfter(delayMs: number, act: () => void): Cancel {
 export function afterTurn(act: () => void): void {
   if (areReal) setImmediate(act)
   else void scheduler.yield().then(act)
+}
+
+/** Calls the function when the code that promises have woken has run, and before any timer or I/O. */
+export function afterMicrotasks(act: () => void): void {
+  void Promise.resolve().then(() => nextTick(act))
 }
 
 /** Resolves after the event loop has handled pending I/O, like `setImmediate`. */

@@ -96,28 +96,16 @@ export interface OwnCodes {
    */
   'handler-lingers': true
   /**
-   * A handler has caught an error of a step that is not saved, and has begun another step or wait. A later run repeats
-   * the failed step, and may take another path.
+   * In Go, or in Python with threads, a handler has begun a step or wait while another was open, outside `together`. If
+   * one of the calls fails, the other can still have its effect after the handler has undone the work.
    *
-   * Give the step the option `attempts`, so that its failure is saved. 1 will do.
-   */
-  'step-error-unsaved': true
-  /**
-   * A handler has begun a step or wait while another was open, outside `together`. The job continues. But if one of the
-   * calls fails, the other can still have its effect after a `catch` has undone the work.
-   *
-   * Use `together` instead of `Promise.all`, and `waitForAny` instead of a race of waits.
+   * Run parallel calls with `together`, and use `waitForAny` instead of a race of waits.
    */
   'calls-overlap': true
   /**
-   * The result of a step holds a Map or a Set. The step is saved, but JSON has dropped their contents.
-   *
-   * Return an array or a plain object.
-   */
-  'step-result-emptied': true
-  /**
-   * A handler has left the steps and waits that its job has saved, or has made an invalid call. The job uses no
-   * attempt, and runs again every 30 seconds.
+   * A handler has left the steps and waits that its job has saved, or has made an invalid call. Or a branch outside
+   * `together` has reached a step while other code handles a failure. The job uses no attempt, and runs again every 30
+   * seconds.
    *
    * Deploy a corrected handler. If the steps have changed, raise the version and keep the old steps for older jobs. If
    * some jobs have taken the new path meanwhile, recognise them with `saved`.

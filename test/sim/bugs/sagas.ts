@@ -4,6 +4,8 @@
 import { bug, inWholeStack } from './bug.ts'
 
 const together = 'js/client/jobs/workflow/together.ts'
+const overlaps = 'js/client/jobs/workflow/overlaps.ts'
+const overlapTests = 'test/real/slow/client/jobs/workflow/overlaps.test.ts'
 
 export const sagaBugs = inWholeStack(
   ['sagas'],
@@ -17,9 +19,34 @@ export const sagaBugs = inWholeStack(
     bug(
       'saga: catch follows an error that is not saved',
       together,
-      'if (mayNotRepeat(run, scope, error))',
+      'if (mayNotRepeat(run, branch, error))',
       'if (false)',
     ),
+    bug(
+      'saga: a caught error pays in two ways',
+      'js/client/jobs/workflow/workflow.ts',
+      'if (!scope.isOnSavedPath) this.#followUnsavedErrors(scope, branch, name)',
+      '',
+    ),
+    bug(
+      'saga: Promise.all ships after the refund',
+      overlaps,
+      'if (call.follows.size === 0) return false',
+      'return false',
+    ),
+    {
+      ...bug(
+        'saga: a late branch ships after the refund',
+        overlaps,
+        'if (failures.some(',
+        'if (false && failures.some(',
+      ),
+      directed: `${overlapTests}: a branch that wakes up while the catch is open holds the job`,
+    },
+    {
+      ...bug('saga: a refund without a record is forgotten', overlaps, 'if (call.isPause)\n', 'if (false)\n'),
+      directed: `${overlapTests}: a branch does not ship after a refund that has left no record`,
+    },
     {
       ...bug('saga: a sibling blocks the retry', together, 'for (const step of undoable) scope.undoable.add(step)', ''),
       directed: 'test/real/slow/client/jobs/workflow/together.test.ts: one retry runs all failed steps again',

@@ -183,8 +183,6 @@ export class Program {
 
   /** The client's `onError`. */
   readonly report = (error: unknown): void => {
-    // All simulated processes share one real process, so only its first history gets this warning.
-    if (error instanceof SidecarError && error.code === 'calls-overlap') return
     this.#setting.world.tell(this.owner.name, `is told ${error}`)
     if (!(error instanceof SidecarError)) {
       if (!this.#setting.isOnPurpose(error)) this.#unexplained('onError', error)

@@ -2,6 +2,7 @@
 // others.
 
 import type { Json } from '../exact-json.ts'
+import { findLostCollection } from '../lost-collection.ts'
 import { refuseUnknown } from './refuse-unknown.ts'
 import type { Bytes, Endpoint } from './send.ts'
 
@@ -47,11 +48,18 @@ export function requestOf<Options extends object>(
   return { method, path, query, headers, body }
 }
 
+/** Throws TypeError for a value that JSON cannot hold. */
 export function jsonOf(json: Json, value: unknown): string {
   if (value instanceof Uint8Array) throw new TypeError('Cannot send bytes here: only `propose` takes them')
   const text = json.stringify(value)
   if (text === undefined) throw new TypeError(`Cannot send a value of the type ${typeof value}: it has no JSON form`)
-  return text
+  // The search costs as much as the text, and JSON writes every Map and Set as {}.
+  const lost = text.includes('{}') ? findLostCollection(value, json) : null
+  if (lost === null) return text
+  const place = lost.path === '' ? 'a' : `${lost.path.replace(/^\./, '')}, which is a`
+  throw new TypeError(
+    `Cannot send ${place} ${lost.kind}: JSON would lose its contents. Give an array or a plain object`,
+  )
 }
 
 /** The header for a key that the application has chosen. */

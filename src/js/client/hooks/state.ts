@@ -4,7 +4,7 @@ import type { ServerResponse } from 'node:http'
 import { Transform } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createJson, type Json, needsBigint, unroundedJson } from '../exact-json.ts'
-import { collectionOf, findLostCollection } from './lost-collection.ts'
+import { collectionOf, findLostCollection } from '../lost-collection.ts'
 
 type Part = Uint8Array | string
 type Parts = AsyncIterable<Part> | Iterable<Part>

@@ -204,6 +204,12 @@ export class RunningAttempt implements JobContext {
    * Turns what the handler has returned or thrown into the attempt's outcome. Null if the handler gives the job back.
    */
   #outcomeOf(result: unknown, thrown: Thrown | undefined, { caller: { json }, report }: WorkerParts): RunResult | null {
+    const forced = this.#workflow?.forcedFailure
+    if (forced !== undefined) {
+      this.#error = forced.error
+      report(forced.error, this.job)
+      return forced.outcome
+    }
     if (this.#workflow?.suspension) return this.#workflow.suspension
     if (thrown !== undefined) {
       if (thrown.error instanceof GiveBack) return null
@@ -211,7 +217,6 @@ export class RunningAttempt implements JobContext {
       report(thrown.error, this.job)
       return this.#workflow?.failureOf(thrown.error) ?? failureOf(thrown.error)
     }
-    this.#workflow?.handlerSucceeded()
     try {
       const fields = result === undefined ? '' : `,"result":${jsonOf(json, result)}`
       return { kind: 'done', line: finishJson(this.job, fields, this.#changes?.text(json)) }
@@ -301,8 +306,9 @@ export class RunningAttempt implements JobContext {
     if (outcome.kind === 'done') return outcome.line
     if (outcome.kind === 'released') return finishJson(this.job, releaseField)
     if (outcome.kind === 'suspended') return finishJson(this.job, `,${JSON.stringify(outcome.fields).slice(1, -1)}`)
-    const { error, stack, retryIn, step, failedStep, undone = [] } = outcome
-    const fields = { error, stack, retryIn, step, failedStep, deleteMeta: undone.length > 0 ? undone : undefined }
+    const { error, stack, retryIn, step, failedStep, workDone, undone = [] } = outcome
+    const deleteMeta = undone.length > 0 ? undone : undefined
+    const fields = { error, stack, retryIn, step, failedStep, workDone, deleteMeta }
     return finishJson(this.job, `,${JSON.stringify(fields).slice(1, -1)}`)
   }
 }

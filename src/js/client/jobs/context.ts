@@ -33,7 +33,7 @@ export interface StepContext {
 export interface StepOptions {
   /**
    * How often the work runs before the step fails finally, including the first time. Between two attempts, the job
-   * waits as in a sleep. Give at least 1 whenever you catch the step's error, so that every run takes the same path.
+   * waits as in a sleep.
    */
   readonly attempts?: number
   /**
@@ -96,12 +96,15 @@ export interface JobContext {
    *
    * A step fails finally when its own `attempts` are used up, or when its work throws a JobError with
    * `retryIn: 'never'`. That failure is saved, and every run gets a JobError with its `name`, `message` and `code`. If
-   * this error ends the handler, the job fails at once. Any other error is not saved, and the next run repeats the
-   * work.
+   * this error ends the handler, the job fails at once.
    *
-   * The result must be JSON and fit into MAX_COMMAND_BYTES, or the job fails at once. All steps share the limits of the
-   * job's `meta`. A run ends only when all its steps have returned, so put timeouts inside the work. The work cannot
-   * call `sleep`, `waitFor`, `waitForAny` or `children`.
+   * Any other error is not saved, and the next run repeats the work. If the handler catches such an error and begins a
+   * new step or wait, the attempt fails. In the job's last attempt, the failure is saved instead. The handler then runs
+   * again, takes its fallback, and has all its attempts again.
+   *
+   * The result must be JSON without a Map or a Set, and fit into MAX_COMMAND_BYTES. Otherwise the job fails at once,
+   * and a retry counts as risky. All steps share the limits of the job's `meta`. A run ends only when all its steps
+   * have returned, so put timeouts inside the work. The work cannot call `sleep`, `waitFor`, `waitForAny` or `children`.
    */
   readonly step: <Value>(
     name: string,
@@ -175,8 +178,8 @@ export interface JobContext {
    * A failed branch does not stop the others, so a `catch` must check what has succeeded. Steps that the other branches
    * run afterwards do not prevent a retry of the job from running the failed step again.
    *
-   * If a branch ends with an error of a step that is not saved, the attempt fails at once. No further step begins, not
-   * even in a `catch`. Within the work of a step, that work fails instead.
+   * If a branch ends with an error of a step that is not saved, the attempt fails at once. A step in a `catch` begins
+   * only after the job's last attempt. Within the work of a step, that work fails instead.
    *
    * An operator's retry of the job repeats the failed steps of all branches, unless a `catch` around `together` has
    * compensated for them.

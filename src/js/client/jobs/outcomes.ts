@@ -19,6 +19,8 @@ export type FailedOutcome = ErrorText & {
   readonly failedStep?: string | undefined
   /** The meta entries of other saved step failures. They are deleted, so that a retry runs those steps again too. */
   readonly undone?: readonly string[]
+  /** Set if the work has succeeded, and only its result was refused. An operator's retry then counts as risky. */
+  readonly workDone?: true | undefined
 }
 
 /**
@@ -118,7 +120,7 @@ export function isFinal(error: unknown): error is SidecarError {
 
 /** What to send instead of an outcome that the sidecar will never accept. Null when nothing simpler exists. */
 export function replacementOf(outcome: RunResult, refusal: unknown): FailedOutcome | Suspension | null {
-  const { message, field } = refusal as SidecarError
+  const { message, field, status } = refusal as SidecarError
   if (outcome.kind === 'released') return null
   if (outcome.kind === 'done') return unstorable(`the sidecar refused its outcome (change 1 is the result): ${message}`)
   if (outcome.kind === 'suspended') return outcome.plain ?? forGood(`The sidecar refused ${outcome.what}: ${message}`)
@@ -126,6 +128,8 @@ export function replacementOf(outcome: RunResult, refusal: unknown): FailedOutco
     const note = `\nThe pause that the handler asked for was ignored: ${message}`.slice(0, maxErrorLength / 2)
     return { ...outcome, error: outcome.error.slice(0, maxErrorLength - note.length) + note, retryIn: undefined }
   }
+  // A node of release 0.12 does not know this field.
+  if (outcome.workDone && status !== 413) return { ...outcome, workDone: undefined }
   if (outcome.stack !== undefined) return { ...outcome, stack: undefined }
   if (outcome.undone?.length) return { ...outcome, undone: [] }
   return outcome.error.length > shortErrorLength
@@ -138,7 +142,7 @@ export function replacementOf(outcome: RunResult, refusal: unknown): FailedOutco
  * and most likely end the same way.
  */
 export function unstorable(reason: string): FailedOutcome {
-  return forGood(`The handler has succeeded, but ${reason}`)
+  return { ...forGood(`The handler has succeeded, but ${reason}`), workDone: true }
 }
 
 /** Returns a failure with this message that ends the job without further attempts. */

@@ -61,8 +61,7 @@ test('a workflow that release 0.6 has left in a race, after nested steps, finish
   await queue.send('a', 'closed', 'closed')
   assert.deepEqual(await queue.result('a'), ['paid', 'closed'])
   assert.deepEqual(works, ['ship'])
-  // The race is worth one warning.
-  assert.deepEqual(codes, ['calls-overlap'])
+  assert.deepEqual(codes, [])
 })
 
 test('workflows that began under release 0.7 finish with version 1, whichever version their worker has', async (t) => {

@@ -1,6 +1,7 @@
 // Random sagas: trees of parallel steps, waits and children, of which some fail. A `catch`, an `onFailure` job or the
 // operator then compensates. No forward effect may begin afterwards. Some providers carry out a call and lose its
 // answer. So a `catch` follows the manual: it asks whether the order has shipped, and undoes every started call.
+// The shape `all` uses `Promise.all` instead of `together`. The shape `fallback` catches errors that are not saved.
 //
 // A worker that has lost its job may not know yet, and no cluster can stop it. So an effect counts as late only if its
 // attempt began with or after that of the compensation. Tokens are log indexes, so they compare across queues.
@@ -14,13 +15,13 @@ import { Mishap, type Program } from '../program.ts'
 /** The manual promises this. */
 export const stepsStopWithinMs = 10_000
 
-const shapes = ['single calls', 'chains', 'waits', 'own throw', 'onFailure', 'held'] as const
+const shapes = ['single calls', 'chains', 'waits', 'own throw', 'onFailure', 'held', 'all', 'fallback'] as const
 type Shape = (typeof shapes)[number]
 
 interface Call {
   readonly name: string
-  /** A `family` is a child with steps and a slow child of its own. */
-  readonly kind: 'step' | 'child' | 'family' | 'sleep' | 'message'
+  /** A `family` is a child with steps and a slow child of its own. A `payment` is a step with a fallback. */
+  readonly kind: 'step' | 'child' | 'family' | 'sleep' | 'message' | 'payment'
   /** How it fails until the operator has fixed the saga. `throw`: the handler throws after the call. */
   readonly flaw: 'none' | 'saved' | 'unsaved' | 'throw'
   /** The number of executions that fail in any case. */
@@ -30,7 +31,7 @@ interface Call {
   readonly ms: number
 }
 
-type Part = Call | { readonly kind: 'together' | 'sequence'; readonly parts: readonly Part[] }
+type Part = Call | { readonly kind: 'together' | 'all' | 'sequence'; readonly parts: readonly Part[] }
 
 export interface Saga {
   readonly id: string
@@ -58,6 +59,8 @@ export interface Saga {
   readonly executions: Map<string, number>
   /** For each step, the token of the first attempt that has seen it succeed. */
   readonly savedBy: Map<string, number>
+  /** For each payment, the token of the first attempt that has begun its fallback. */
+  readonly fallbackBy: Map<string, number>
   /** The messages that a branch has got before the compensation. */
   readonly received: Set<string>
 }
@@ -83,6 +86,7 @@ export function drawSaga(id: string, random: Random): Saga {
     effects: new Map(),
     executions: new Map(),
     savedBy: new Map(),
+    fallbackBy: new Map(),
     received: new Set(),
   }
 }
@@ -90,7 +94,8 @@ export function drawSaga(id: string, random: Random): Saga {
 /** A name has one character for each level of the tree. */
 function drawTogether(random: Random, shape: Shape, name: string): Part {
   const length = name.length === 1 ? 2 + random.below(2) : 2
-  return { kind: 'together', parts: Array.from({ length }, (_, at) => drawBranch(random, shape, name + at)) }
+  const kind = shape === 'all' && (name.length === 1 || random.chance(0.5)) ? 'all' : 'together'
+  return { kind, parts: Array.from({ length }, (_, at) => drawBranch(random, shape, name + at)) }
 }
 
 function drawBranch(random: Random, shape: Shape, name: string): Part {
@@ -104,6 +109,8 @@ function drawBranch(random: Random, shape: Shape, name: string): Part {
 function drawCall(random: Random, shape: Shape, name: string): Call {
   const kinds: Call['kind'][] = ['step', 'step', 'step', 'child']
   if (shape === 'onFailure') kinds.push('family', 'family')
+  else if (shape === 'all') kinds.push('sleep')
+  else if (shape === 'fallback') kinds.push('payment', 'payment', 'payment', 'sleep')
   else if (shape !== 'single calls' && shape !== 'chains') kinds.push('sleep', 'message', 'message')
   const flaws: Call['flaw'][] =
     shape === 'own throw' ? ['throw'] : shape === 'onFailure' ? ['saved', 'unsaved'] : ['saved']
@@ -217,6 +224,7 @@ export class SagaRun {
       await this.#call(part)
       if (part.flaw === 'throw' && !this.#mayPass) throw new Mishap('the card is declined')
     } else if (part.kind === 'sequence') for (const one of part.parts) await this.#run(one)
+    else if (part.kind === 'all') await Promise.all(part.parts.map((one) => this.#run(one)))
     else await this.#context.together(...part.parts.map((one) => () => this.#run(one)))
   }
 
@@ -237,7 +245,29 @@ export class SagaRun {
     } else if (kind === 'step') {
       await step(name, () => this.#effect(call), call.flaw === 'unsaved' ? undefined : { attempts: 3, minBackoff: ms })
       if (!saga.savedBy.has(name)) saga.savedBy.set(name, this.#token)
-    } else await this.#child(call)
+    } else if (kind === 'payment') await this.#pay(call)
+    else await this.#child(call)
+  }
+
+  /** The job has three attempts, so a card that is busy four times needs the invoice. */
+  async #pay(call: Call): Promise<void> {
+    const { id, savedBy, fallbackBy } = this.#saga
+    const { name } = call
+    const payment = { ...call, kind: 'step', flaw: 'none', losesAnswer: false } as const
+    const payAfter = (otherToken = Number.POSITIVE_INFINITY, way: Call) => {
+      if (this.#token >= otherToken)
+        this.#program.violated('an order is paid in one way', `it pays ${name} of ${id} again`)
+      return this.#effect(way)
+    }
+    try {
+      await this.#context.step(name, () => payAfter(fallbackBy.get(name), { ...payment, busy: 2 * call.busy }))
+      if (!savedBy.has(name)) savedBy.set(name, this.#token)
+    } catch {
+      await this.#context.step(`${name} invoice`, () => {
+        if (!fallbackBy.has(name)) fallbackBy.set(name, this.#token)
+        return payAfter(savedBy.get(name), { ...payment, name: `${name} invoice` })
+      })
+    }
   }
 
   async #child(call: Call): Promise<void> {

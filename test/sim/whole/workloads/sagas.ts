@@ -38,8 +38,10 @@ export class Sagas implements Workload {
       slots: 4,
       version,
       onError(error, job) {
-        const isHold = error instanceof SidecarError && error.code === 'job-held'
-        if (!isHold || sagaOf(job?.id ?? '').faultyRelease === 'none') program.report(error)
+        if (!(error instanceof SidecarError && error.code === 'job-held')) return program.report(error)
+        const { faultyRelease, shape } = sagaOf(job?.id ?? '')
+        const isOverlap = shape === 'all' && error.message.includes('while other code handles a failed step')
+        if (faultyRelease === 'none' && !isOverlap) program.report(error)
       },
     })
     program.work<ChildData>(
@@ -140,7 +142,7 @@ export class Sagas implements Workload {
       const isRefunded = saga.compensatedBy !== Number.POSITIVE_INFINITY
       if (job.hasFailureJob || (isRefunded && saga.retriesAfterRefund++ > 0)) await change(operator, [job], remove)
       else await retry(operator, saga, job)
-    } else if (isFaulty && random.chance(0.3)) {
+    } else if (isFaulty && saga.shape === 'held' && random.chance(0.3)) {
       saga.faultyRelease = 'corrected'
       await change(operator, [job], { ...named, updateJob: id, delay: 0 })
     } else if (isFaulty || (!this.#setting.site.isHealed && random.chance(0.02))) {

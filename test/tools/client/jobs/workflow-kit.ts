@@ -58,9 +58,7 @@ async function startApi(...given: Parameters<typeof startStoreApi>): Promise<Api
 
 function clientOf({ port, pass, kit }: Api) {
   const errors: Error[] = []
-  /** The warnings `calls-overlap`, which must not fail a test. */
-  const overlaps: Error[] = []
-  const onError = (error: unknown) => (Object(error).code === 'calls-overlap' ? overlaps : errors).push(error as Error)
+  const onError = (error: unknown) => errors.push(error as Error)
   const raft = createClient({ url: `http://127.0.0.1:${port}`, onError })
   const orders = raft.queue(`orders-${++count}`)
   // A failed attempt pauses its slot, and that pause would not end.
@@ -90,7 +88,7 @@ function clientOf({ port, pass, kit }: Api) {
   const held = async () => (await reaches('delayed')).held ?? assert.fail('The job is not held')
 
   const reported = (code: string) => errors.filter((error) => Object(error).code === code).map(({ message }) => message)
-  return { raft, queue, kit, pass, errors, overlaps, reported, add, reaches, wake, held }
+  return { raft, queue, kit, pass, errors, reported, add, reaches, wake, held }
 }
 
 /** The work of a step that always fails. */

@@ -5,27 +5,25 @@ import { createHash } from 'node:crypto'
 import { jsonOf } from '../../calls/request.ts'
 import { partsOf } from '../../changes.ts'
 import { failedWith } from '../../error.ts'
-import { exactJson, type Json } from '../../exact-json.ts'
+import { exactJson } from '../../exact-json.ts'
 import { type ChildInfo, isOpenChild, listChildren, missingAdds, resultsOf } from '../children.ts'
 import type { ChildJob } from '../context.ts'
 import { errorTextOf } from '../error-text.ts'
 import { currentTrace } from '../trace.ts'
-import type { Scope } from './errors.ts'
 import { numberOf } from './records.ts'
-import type { HandlerRun } from './run.ts'
+import type { CallSite, HandlerRun } from './run.ts'
 import { isOpen, type Next } from './waits.ts'
 
-export interface ChildrenCall {
+export interface ChildrenCall extends CallSite {
   readonly name: string
   readonly jobs: readonly ChildJob[]
   /** The hash of the list of children, from `childrenHashOf`. */
   readonly list: string
   /** Whether every later run of the handler must make this call too. */
   readonly isSure: boolean
-  readonly scope: Scope
 }
 
-/** Thrown when an earlier run has passed a different list to the same `children` call. */
+/** Thrown when a `children` call cannot continue the list that an earlier run has passed to it. */
 export class OtherListError extends TypeError {}
 
 /**
@@ -43,10 +41,14 @@ const adviceForList =
 
 /**
  * Hashes a list of children, so that later runs can compare theirs. Options such as a delay are left out, because they
- * do not decide which result belongs to which child.
+ * do not decide which result belongs to which child. The data of a saved list is not checked again: its children exist,
+ * even if an earlier release has emptied a Map in them.
  */
-export function childrenHashOf(json: Json, jobs: readonly ChildJob[]): string {
-  return tag + hashOf(jobs, (data) => sortedJsonOf(exactJson.parse(jsonOf(json, data))))
+export function childrenHashOf({ records, parts }: HandlerRun, name: string, jobs: readonly ChildJob[]): string {
+  const { json } = parts.caller
+  const isSaved = records.get('childList', name) !== undefined
+  const textOf = (data: unknown) => (isSaved ? json.stringify(data) : undefined) ?? jsonOf(json, data)
+  return tag + hashOf(jobs, (data) => sortedJsonOf(exactJson.parse(textOf(data))))
 }
 
 /** Hashes the queue, name and data of each child, in order. `textOf` turns the data into text. */
@@ -79,7 +81,7 @@ function differenceOf(run: HandlerRun, { name, jobs, list }: ChildrenCall): stri
   if (Number(announced.count) !== jobs.length) return countDifferenceText(announced.count, jobs)
   const saved = String(announced.list)
   const isOther = saved.startsWith(unsortedTag)
-    ? saved !== unsortedTag + hashOf(jobs, (data) => jsonOf(run.parts.caller.json, data))
+    ? saved !== unsortedTag + hashOf(jobs, (data) => String(run.parts.caller.json.stringify(data)))
     : saved.startsWith(tag) && saved !== list
   return isOther ? 'an earlier attempt has added other children, or the same in another order' : undefined
 }
@@ -98,15 +100,21 @@ export async function children(run: HandlerRun, call: ChildrenCall): Promise<Nex
 
   const trace = currentTrace()
   // New children must wait (`admit`) until this run has repeated the calls of earlier runs.
-  await run.admit(name)
+  await call.admit()
   const found = await read(run, name)
   if (announced === undefined) await announce(run, call, found)
   // Refuse to add the missing children from a changed list, because they would not match those that the job began with.
   const difference = found.length < count ? differenceOf(run, call) : undefined
   if (difference !== undefined)
     throw otherList(run, name, `${difference}, but some are missing`, "Keep the old list for the job's version")
-  if (found.length < count)
-    await add(run, call, missingAdds(run.parts.caller.json, owner.job, name, jobs, found, trace))
+  if (found.length >= count) return { wait }
+  let adds: ReturnType<typeof missingAdds>
+  try {
+    adds = missingAdds(run.parts.caller.json, owner.job, name, jobs, found, trace)
+  } catch (error) {
+    throw otherList(run, name, 'some cannot be added', errorTextOf(error).error)
+  }
+  await add(run, call, adds)
   return { wait }
 }
 

@@ -10,6 +10,9 @@
 import { prefixes } from '../../../../common/workflow.ts'
 import { causesOf, maxErrorLength } from '../error-text.ts'
 import { type FailedOutcome, failureOf } from '../outcomes.ts'
+import { Branch } from './branch.ts'
+import { Overlaps } from './overlaps.ts'
+import { type RefusedFallback, UnsavedErrors } from './unsaved-errors.ts'
 
 /**
  * The state of one piece of code that calls steps: the handler, or the work of a step. It tracks the step errors that
@@ -18,25 +21,30 @@ import { type FailedOutcome, failureOf } from '../outcomes.ts'
 export class Scope {
   /** The failed steps that a retry of the job may run again, because no later step or wait relies on their failure. */
   readonly undoable = new Set<string>()
-  /** The name of a step that has thrown an error which was not saved. */
-  unsaved: string | undefined
+  readonly root = new Branch()
+  readonly overlaps = new Overlaps()
+  readonly unsaved: UnsavedErrors
+  /** Set when a call has interrupted this code by following an unsaved error. The code then fails with that error. */
+  refusedFallback: RefusedFallback | undefined
   /**
-   * The error of an invalid call inside this step's work, which has put the job on hold. While it is set, the step's
-   * outcome is not saved.
+   * The error with which a call inside this step's work has stopped the run, as an invalid call does. While it is set,
+   * the step's outcome is not saved.
    */
   holdError: Error | undefined
   /**
-   * The error that ended a parallel branch without being saved. While it is set, this part of the workflow may start no
-   * further step.
+   * An unsaved error that has ended a branch of `together`, or that a new call has followed. While it is set, this part
+   * of the workflow may start no further step.
    */
   interruption: Error | undefined
-  /**
-   * Number of steps and waits that this code has begun and that have not ended. If it exceeds `branches`, some calls
-   * run in parallel outside `together`.
-   */
-  openCalls = 0
-  branches = 1
-  lastCall = ''
+
+  constructor(isLastTry: boolean) {
+    this.unsaved = new UnsavedErrors(isLastTry)
+  }
+
+  /** Whether every later run of this code makes the call that it makes now. */
+  get isOnSavedPath(): boolean {
+    return this.unsaved.all.length === 0
+  }
 
   /** The meta entries that must be deleted so that the steps in `undoable` run again. */
   get undoableEntries(): string[] {
@@ -49,11 +57,8 @@ export type ErrorOrigin =
    * A saved failure of a step or of children, which every later run gets again. `stack` is the original error's stack.
    */
   | { readonly kind: 'final'; readonly step: string; readonly scope: Scope; readonly stack: string | undefined }
-  /**
-   * `unsaved` is a step's error that was not saved, and `inner` is the same inside another step's work, where the
-   * handler does not see it.
-   */
-  | { readonly kind: 'unsaved' | 'inner'; readonly step: string }
+  /** A step's error that was not saved. */
+  | { readonly kind: 'unsaved'; readonly step: string }
   /** An invalid call by the handler, which another attempt would repeat. */
   | { readonly kind: 'mistake'; readonly step: string | undefined }
 
@@ -69,19 +74,12 @@ export class Errors {
   /** Failed steps that a retry must not run again, because another branch of `together` would still fail. */
   readonly futileSteps = new Set<string>()
   readonly #origins = new Map<unknown, ErrorOrigin>()
-  #areAllFinal = true
-
-  /** False once the handler has got an error that was not saved, so that a later run may take another path. */
-  get areAllFinal(): boolean {
-    return this.#areAllFinal
-  }
 
   /**
    * Records where the error came from, and returns the error. An error that passes through several steps belongs to the
    * innermost step.
    */
   note<Thrown>(error: Thrown, origin: ErrorOrigin): Thrown {
-    if (origin.kind !== 'final' && origin.kind !== 'inner') this.#areAllFinal = false
     if (error !== undefined && !this.#origins.has(error)) this.#origins.set(error, origin)
     return error
   }

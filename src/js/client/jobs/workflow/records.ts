@@ -19,6 +19,13 @@ export class SaveError extends JobError {
   }
 }
 
+/** The work of a step has succeeded, but its result cannot be saved. */
+export class ResultSaveError extends SaveError {
+  constructor(what: string, reason: string) {
+    super(what, `${reason}\nThe work of the step has succeeded, and a retry would repeat it.`)
+  }
+}
+
 export interface RecordWrite {
   /** Names the record in messages. */
   readonly what: string
@@ -87,13 +94,14 @@ export class RecordWriter {
     // A repeat fails this condition if an earlier copy has arrived. Only the count of tries is written again.
     const isFirst = kind === 'tries' ? '' : `,${JSON.stringify({ job: id, queue, lacksMeta: entry })}`
     const head = JSON.stringify({ updateJob: id, queue, deleteMeta: deleteMeta.length > 0 ? deleteMeta : undefined })
-    await this.change(what, `${head.slice(0, -1)},"meta":{${JSON.stringify(entry)}:${text}}}${changes}`, isFirst)
+    const update = `${head.slice(0, -1)},"meta":{${JSON.stringify(entry)}:${text}}}`
+    await this.change(what, update + changes, isFirst, kind === 'success' ? ResultSaveError : SaveError)
   }
 
   /** Makes changes whose repeat has no effect, if the attempt still runs. Further conditions each follow a comma. */
-  async change(what: string, changes: string, conditions = ''): Promise<void> {
+  async change(what: string, changes: string, conditions = '', Refusal = SaveError): Promise<void> {
     const { job, signal } = this.#owner
-    const { failed } = await this.#send(what, `{"if":[${runningText(job)}${conditions}],"then":[${changes}]}`)
+    const { failed } = await this.#send(what, `{"if":[${runningText(job)}${conditions}],"then":[${changes}]}`, Refusal)
     if (failed?.condition !== 0) return
     // The event of the session may come later than the refusal.
     this.#owner.abort(ownError('job-passed-on', 'The job was cancelled or passed on'))
@@ -101,7 +109,7 @@ export class RecordWriter {
   }
 
   /** Sends the transaction until the cluster has it or the attempt is over. */
-  async #send(what: string, line: string): Promise<TransactionResponse> {
+  async #send(what: string, line: string, Refusal: typeof SaveError): Promise<TransactionResponse> {
     const { job, signal } = this.#owner
     const resends = new Resends(what, (error) => this.#parts.report(error, job))
     signal.throwIfAborted()
@@ -112,7 +120,7 @@ export class RecordWriter {
         signal.throwIfAborted()
         if (failedWith(error, 'client-closed')) throw error
         if (isFinal(error) || failedWith(error, 'job-passed-on') || failedWith(error, 'job-finished'))
-          throw new SaveError(what, (error as SidecarError).message)
+          throw new Refusal(what, (error as SidecarError).message)
         await resends.pauseAfter(error)
       }
     }

@@ -1,6 +1,7 @@
 // What the calls of one run of a handler share.
 
-import type { Errors } from './errors.ts'
+import type { Branch } from './branch.ts'
+import type { Errors, Scope } from './errors.ts'
 import type { Order } from './order.ts'
 import type { Owner, WorkerParts } from './owner.ts'
 import type { RecordWriter } from './records.ts'
@@ -11,6 +12,12 @@ export interface HandlerRun {
   readonly records: RecordWriter
   readonly order: Order
   readonly errors: Errors
-  /** Resolves when this call of the handler may have an effect. Undefined if it may do so immediately. */
-  readonly admit: (name: string) => Promise<void> | undefined
+}
+
+/** The code that makes one call. */
+export interface CallSite {
+  readonly scope: Scope
+  readonly branch: Branch
+  /** Resolves when the call may have a new effect. Undefined if it may do so immediately. */
+  admit(): Promise<void> | undefined
 }

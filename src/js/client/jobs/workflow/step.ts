@@ -4,24 +4,20 @@
 import { prefixes, type StepError } from '../../../../common/workflow.ts'
 import { jsonOf } from '../../calls/request.ts'
 import { failedWith, JobError } from '../../error.ts'
-import { findLostCollection } from '../../hooks/lost-collection.ts'
 import type { StepContext } from '../context.ts'
 import { errorTextOf, stepErrorOf } from '../error-text.ts'
 import { shortErrorLength } from '../outcomes.ts'
-import type { Scope } from './errors.ts'
-import { numberOf, SaveError } from './records.ts'
-import type { HandlerRun } from './run.ts'
+import { numberOf, ResultSaveError, SaveError } from './records.ts'
+import type { CallSite, HandlerRun } from './run.ts'
 import { stepBackoffMs, type Tries } from './tries.ts'
 import { isOpen, type Next } from './waits.ts'
-import { warnOfLostCollection, warnOfUnsavedError } from './warnings.ts'
 import { StepWork } from './work.ts'
 
-export interface StepCall {
+export interface StepCall extends CallSite {
   /** The name under which the step's records are saved. */
   readonly name: string
   readonly act: (context: StepContext) => unknown
   readonly tries: Tries | null
-  readonly scope: Scope
   /** Whether every later run of the same code makes this call too. */
   readonly isSure: boolean
 }
@@ -55,7 +51,7 @@ export class Step {
     // Another wait has woken the job during this step's backoff. The store knows when the backoff ends, and ignores the
     // duration.
     if (isOpen(owner.job, 'backoff', name)) return { wait: { kind: 'backoff', name, durationMs: 0 } }
-    const admission = this.#call.scope instanceof StepWork ? undefined : this.#run.admit(name)
+    const admission = this.#call.admit()
     if (admission !== undefined) await admission
     // Without a confirmed session, the job may have been cancelled or passed on long ago. The node sends such news
     // before the next confirmation.
@@ -69,23 +65,24 @@ export class Step {
   /** Runs the step's work once, and saves its result. Resolves with that result, or with a backoff after a failure. */
   async #try(): Promise<Next<unknown>> {
     const { records, order, owner } = this.#run
-    const { name, act } = this.#call
+    const { name, act, tries, scope } = this.#call
     const earlier = records.get('tries', name)
     const startMs = Number(earlier?.ms?.[0] ?? Date.now())
-    const tried = (): Tried => ({ ms: [startMs, Date.now()], attempts: Number(earlier?.attempts ?? 0) + 1 })
-    const work = new StepWork(owner, name)
+    const attempts = Number(earlier?.attempts ?? 0) + 1
+    const tried = (): Tried => ({ ms: [startMs, Date.now()], attempts })
+    const work = new StepWork(owner, name, tries === null ? scope.unsaved.isLastTry : attempts >= tries.count)
     let result: unknown
     try {
       result = await work.run(act)
       if (work.interruption !== undefined) throw work.interruption
     } catch (error) {
-      if (work.holdError === undefined) return await this.#handleWorkError(error, work, tried())
+      const cause = work.refusedFallback === undefined ? error : work.refusedFallback.error
+      if (work.holdError === undefined) return await this.#handleWorkError(cause, work, tried())
     }
     if (work.holdError !== undefined) {
-      this.#call.scope.holdError = work.holdError
+      scope.holdError = work.holdError
       throw work.holdError
     }
-    warnOfUnsavedError(this.#run, work)
     return { value: await order.addNew((n) => this.#saveResult(n, result, work, tried())) }
   }
 
@@ -94,7 +91,7 @@ export class Step {
    */
   async #handleWorkError(error: unknown, work: StepWork, tried: Tried): Promise<Next<never>> {
     const { order, owner, errors } = this.#run
-    const { name, tries, scope } = this.#call
+    const { name, tries, scope, branch } = this.#call
     // The end of the attempt has stopped the work, so the error says nothing about the step.
     if (owner.signal.aborted || failedWith(error, 'job-suspended')) throw error
     const origins = errors.originsOf(error)
@@ -103,20 +100,20 @@ export class Step {
       (error instanceof JobError && error.retryIn === 'never') ||
       origins.some((origin) => origin.kind === 'final' && origin.scope === work) ||
       (tries !== null && tried.attempts >= tries.count)
-    if (isFinal) {
+    const save = () => {
       // A retry of this step must also run the nested steps again whose failures have made it fail.
       const deleteMeta = [...this.#triesEntriesToDelete, ...work.undoableEntries]
-      throw this.#final(
-        await order.addNew((n) => this.#saveError('failure', { n, ...tried, sure: this.#sure }, error, deleteMeta)),
-      )
+      return order.addNew((n) => this.#saveError('failure', { n, ...tried, sure: this.#sure }, error, deleteMeta))
     }
+    if (isFinal) throw this.#final(await save())
     if (tries !== null) {
       await this.#saveError('tries', { ...tried, sure: this.#sure }, error, [])
       return { wait: { kind: 'backoff', name, durationMs: stepBackoffMs(tries, tried.attempts, error) } }
     }
     await order.addNew(async () => {})
-    scope.unsaved ??= name
-    throw errors.note(error, { kind: scope instanceof StepWork ? 'inner' : 'unsaved', step: name })
+    scope.unsaved.all.push({ step: name, error, save })
+    branch.hasUnsavedError = true
+    throw errors.note(error, { kind: 'unsaved', step: name })
   }
 
   /** Saves the step's result, and resolves with it in the form that later runs will get. */
@@ -132,10 +129,11 @@ export class Step {
       saved = Object(json.parse(text)).result
       changes = work.changes.text(json)
     } catch (cause) {
-      throw new SaveError(this.#what, `its result or a change of onFinish is not JSON: ${errorTextOf(cause).error}`)
+      throw new ResultSaveError(
+        this.#what,
+        `its result or a change of onFinish is not JSON: ${errorTextOf(cause).error}`,
+      )
     }
-    const lost = findLostCollection(result, json)
-    if (lost !== null) warnOfLostCollection(this.#run, name, lost)
     const deleteMeta = this.#triesEntriesToDelete
     await this.#run.records.write({ what: this.#what, kind: 'success', name, text, deleteMeta, changes })
     return saved

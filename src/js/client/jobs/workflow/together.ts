@@ -3,7 +3,8 @@
 // `together` saves nothing. A branch that has failed fails again in each run, while the others continue after their
 // waits. That does not hold for an error that is not saved: the next run repeats the step, which may then succeed. So
 // such an error interrupts the caller, which is the handler or a step's work. The caller's further calls are refused,
-// and it fails even if it catches the error.
+// and it fails even if it catches the error. Only in the last attempt does a step in its `catch` get the error saved,
+// as unsaved-errors.ts explains.
 //
 // A retry undoes the failures of all failed branches, or of none. Otherwise a retry could ship an order that another
 // branch has refunded. A branch's own error may follow a refund too, so it counts as a failure that no retry undoes.
@@ -12,17 +13,15 @@
 // branch ends, the errors in the `Scope` are those of that branch.
 
 import { causesOf } from '../error-text.ts'
+import { Branch } from './branch.ts'
 import type { Scope } from './errors.ts'
 import type { HandlerRun } from './run.ts'
-import { warnOfOverlap, warnOfUnsavedError } from './warnings.ts'
-
-export type Branch = () => unknown
 
 export interface TogetherCall {
-  readonly branches: readonly Branch[]
+  readonly branches: readonly (() => unknown)[]
   readonly scope: Scope
   /** Stops the other branches after an error that was not saved. Their further steps and waits reject. */
-  readonly interrupt: (error: Error) => void
+  readonly interrupt: (error: unknown) => void
 }
 
 /** Throws TypeError if an argument of `together` is not a function. */
@@ -48,28 +47,22 @@ export async function together(run: HandlerRun, { branches, scope, interrupt }: 
    * can undo the branch's failure.
    */
   const causes: (string | undefined)[] = []
-  let running = 0
+  const caller = scope.root.calling
+  let hasUnsavedError = false
 
-  async function runBranch(branch: Branch): Promise<unknown> {
-    // `scope.branches` already counts the calling code, which stands for the first branch. So count only the others.
-    if (running++ > 0) scope.branches++
+  async function runBranch(act: () => unknown): Promise<unknown> {
+    const branch = new Branch(caller)
     try {
-      const result = await branch()
-      if (scope.interruption === undefined) warnOfUnsavedError(run, scope)
-      return result
+      return await branch.run(act)
     } catch (error) {
-      if (mayNotRepeat(run, scope, error))
-        interrupt(Object(error) === error ? (error as Error) : new Error(String(error), { cause: error }))
+      hasUnsavedError ||= branch.hasUnsavedError
+      if (mayNotRepeat(run, branch, error)) interrupt(error)
       else if (error !== scope.interruption) causes.push(run.errors.undoableStepOf(error, scope))
       for (const step of failedStepsOf(run, error)) if (scope.undoable.has(step)) undoable.push(step)
       throw error
-    } finally {
-      if (--running > 0) scope.branches--
-      warnOfOverlap(run, scope)
     }
   }
 
-  warnOfUnsavedError(run, scope)
   const ends = await Promise.allSettled(branches.map(runBranch))
   return ends.map((end) => {
     if (end.status === 'fulfilled') return end.value
@@ -79,16 +72,18 @@ export async function together(run: HandlerRun, { branches, scope, interrupt }: 
       scope.undoable.clear()
     }
     run.errors.stepsBeside.set(end.reason, undoable)
+    caller.hasUnsavedError ||= hasUnsavedError
+    scope.overlaps.failed(caller)
     throw end.reason
   })
 }
 
 /**
  * Whether a branch's error was not saved, so that a later run may not get it again. That includes a branch that has
- * caught an unsaved error (`scope.unsaved`) and thrown another.
+ * caught an unsaved error and thrown another.
  */
-function mayNotRepeat({ errors }: HandlerRun, scope: Scope, error: unknown): boolean {
-  if (scope.unsaved !== undefined) return true
+function mayNotRepeat({ errors }: HandlerRun, branch: Branch, error: unknown): boolean {
+  if (branch.hasUnsavedError) return true
   return errors.originsOf(error).some(({ kind }) => kind !== 'final')
 }
 

@@ -15,8 +15,8 @@ export class StepWork extends Scope {
   readonly #owner: Owner
   #isRunning = true
 
-  constructor(owner: Owner, name: string) {
-    super()
+  constructor(owner: Owner, name: string, isLastTry: boolean) {
+    super(isLastTry)
     this.#owner = owner
     this.name = name
   }

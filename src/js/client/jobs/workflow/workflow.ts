@@ -19,19 +19,22 @@ import type { ChildJob, StepContext, StepOptions, WaitOptions } from '../context
 import { errorTextOf } from '../error-text.ts'
 import { type FailedOutcome, type FinishChanges, metaLineOf, type Suspension } from '../outcomes.ts'
 import { ProgressWriter } from '../progress.ts'
+import type { Branch } from './branch.ts'
 import { children, childrenHashOf, OtherListError, refuseOtherList } from './child-step.ts'
 import { Errors, Scope } from './errors.ts'
 import { type HoldRequest, suspensionOfHold } from './hold.ts'
 import { MissingCalls, type StopPoint } from './missing-calls.ts'
 import { Order } from './order.ts'
+import type { OpenCall } from './overlaps.ts'
 import type { Owner, WorkerParts } from './owner.ts'
 import { Pin } from './pin.ts'
-import { isName, RecordWriter, SaveError, wantedName } from './records.ts'
-import type { HandlerRun } from './run.ts'
+import { isName, RecordWriter, ResultSaveError, SaveError, wantedName } from './records.ts'
+import type { CallSite, HandlerRun } from './run.ts'
 import { Step } from './step.ts'
 import { ignoreRejections } from './stray-rejections.ts'
-import { type Branch, refuseWrongBranches, together } from './together.ts'
+import { refuseWrongBranches, together } from './together.ts'
 import { triesOf } from './tries.ts'
+import { failureBeforeFallback, restartForFallback, type UnsavedError } from './unsaved-errors.ts'
 import { hasSaved } from './version.ts'
 import {
   awaitedOf,
@@ -43,7 +46,6 @@ import {
   waitFor,
   waitForAny,
 } from './waits.ts'
-import { warnOfOverlap, warnOfUnsavedError } from './warnings.ts'
 import { StepWork } from './work.ts'
 
 type Call = 'step' | 'sleep' | 'waitFor' | 'waitForAny' | 'children'
@@ -59,7 +61,10 @@ const adviceForPath =
   "If the steps have changed, raise the worker's `version`, and keep the old steps for older jobs. " +
   'If some have taken the new path meanwhile, recognise them with `saved`. ' +
   'If the steps are the same, move the code whose result differs between runs into a step, or cancel the job. ' +
-  'Cancelling undoes no finished step, and unread messages then go to `onUnread` if that is set'
+  'Cancelling undoes no finished step, and reports the messages that the job has not read'
+const adviceForOverlap =
+  'Run the branches with `together` instead of Promise.all or Promise.race. ' +
+  'If this job has undone its work already, recognise that with `saved`, and leave the step out'
 
 /** Runs the steps, waits and children of one attempt, and decides when the attempt is suspended or the job is held. */
 export class Workflow {
@@ -68,7 +73,7 @@ export class Workflow {
   readonly #run: HandlerRun
   readonly #missing: MissingCalls
   readonly #pin: Pin
-  readonly #handler = new Scope()
+  readonly #handler: Scope
   readonly #names = new Set<string>()
   /** The open waits, in the order in which the handler has called them. */
   readonly #waits: { readonly wait: WantedWait; readonly position: number; readonly ended: Deferred<never> }[] = []
@@ -76,18 +81,19 @@ export class Workflow {
   #inProgress = 0
   #isParallel = false
   #hasReturned = false
+  #hasSpoiledWork = false
   /**
    * Whether the handler has returned or failed, for the message of a job that cannot continue. It is set only if the
    * job would end with this run.
    */
   #end: StopPoint | undefined
-  /** The error that calls reject with once the job is held. */
+  /** The error that calls reject with once the job is held, or must run again for a fallback. */
   #holdError: SidecarError | undefined
   /** Lets `close` wait until no call is in progress. */
   #closing: Deferred<void> | undefined
   /**
    * Set when a step's work has run, but could not be saved. Later calls are refused, so a `catch` cannot undo the work
-   * as if it had failed.
+   * as if it had failed. The job fails whatever the handler does, because another run would repeat the work.
    */
   #saveError: SaveError | undefined
   #progress: ProgressWriter | undefined
@@ -103,7 +109,8 @@ export class Workflow {
   constructor(owner: Owner, parts: WorkerParts) {
     const records = new RecordWriter(owner, parts)
     const order = new Order(records.highestNumber)
-    this.#run = { owner, parts, records, order, errors: new Errors(), admit: (name) => this.#admit(name) }
+    this.#run = { owner, parts, records, order, errors: new Errors() }
+    this.#handler = new Scope(owner.job.lastAttempt === true)
     this.#missing = new MissingCalls(this.#run)
     this.#pin = new Pin(this.#run)
     const { signal } = owner
@@ -127,7 +134,7 @@ export class Workflow {
 
   /** Whether the job cannot continue because the work of a step has made an invalid call, such as a wait. */
   get hasSpoiledWork(): boolean {
-    return this.#handler.holdError !== undefined
+    return this.#hasSpoiledWork
   }
 
   /**
@@ -137,9 +144,19 @@ export class Workflow {
     return this.#handler.interruption
   }
 
+  /** The error that ends the attempt, whatever the handler has returned or thrown, and the outcome for it. */
+  get forcedFailure(): { readonly error: unknown; readonly outcome: FailedOutcome } | undefined {
+    const error = this.#saveError
+    if (error !== undefined)
+      return { error, outcome: { ...this.failureOf(error), workDone: error instanceof ResultSaveError || undefined } }
+    const refused = this.suspension === null ? this.#handler.refusedFallback : undefined
+    return refused && { error: refused.error, outcome: failureBeforeFallback(refused) }
+  }
+
   /** Implements the handler's `step`: returns the step's saved outcome, or runs `act` and saves its result. */
   step(name: string, act: (context: StepContext) => unknown, options?: StepOptions): Promise<unknown> {
-    return this.#call('step', name, (scope) => {
+    return this.#call('step', name, (site) => {
+      const { scope } = site
       const cannot = () => `Cannot run the step ${JSON.stringify(name)}`
       if (typeof act !== 'function') throw new TypeError(`${cannot()}: give its work as a function`)
       const tries = triesOf(name, options)
@@ -150,8 +167,8 @@ export class Workflow {
       }
       const recordName = this.#run.records.nameFor('step', name)
       this.#missing.made('step', recordName)
-      const isSure = scope === this.#handler && this.#run.errors.areAllFinal
-      return new Step(this.#run, { name: recordName, act, tries, scope, isSure }).next()
+      const isSure = scope === this.#handler && scope.isOnSavedPath
+      return new Step(this.#run, { ...site, name: recordName, act, tries, isSure }).next()
     })
   }
 
@@ -189,11 +206,10 @@ export class Workflow {
 
   /** Implements the handler's `children`: adds the child jobs, and suspends the job until all have ended. */
   children(name: string, jobs: readonly ChildJob[]): Promise<unknown[]> {
-    return this.#call('children', name, (scope) => {
+    return this.#call('children', name, (site) => {
       refuseWrongChildren(name, jobs)
-      const list = childrenHashOf(this.#run.parts.caller.json, jobs)
-      const isSure = this.#run.errors.areAllFinal
-      const call = { name, jobs: [...jobs], list, isSure, scope }
+      const list = childrenHashOf(this.#run, name, jobs)
+      const call = { ...site, name, jobs: [...jobs], list, isSure: site.scope.isOnSavedPath }
       refuseOtherList(this.#run, call)
       this.#missing.made('children', name)
       return children(this.#run, call)
@@ -201,14 +217,12 @@ export class Workflow {
   }
 
   /** Implements the handler's `together`: runs the branches in parallel, and settles when all have ended. */
-  async together(branches: readonly Branch[]): Promise<unknown[]> {
+  async together(branches: readonly (() => unknown)[]): Promise<unknown[]> {
     if (this.#isOver) return await this.#refuse()
     this.#checked(undefined, () => refuseWrongBranches(branches))
     const scope = this.#scope
-    const interrupt = (error: Error) => {
-      if (this.#isOver) return
-      scope.interruption = error
-      if (scope === this.#handler) this.#rejectWaits(this.#endError())
+    const interrupt = (error: unknown) => {
+      if (!this.#isOver) this.#interrupt(scope, error)
     }
     // If the run has ended meanwhile, it may have stopped a branch. `together` then rejects, whatever the branches have
     // returned.
@@ -244,11 +258,6 @@ export class Workflow {
     this.#progressCalls.add(released)
     await Promise.race([written, released.promise])
     this.#progressCalls.delete(released)
-  }
-
-  /** Warns if the handler has succeeded after catching a step's error that was not saved. */
-  handlerSucceeded(): void {
-    warnOfUnsavedError(this.#run, this.#handler)
   }
 
   /** Returns the outcome of an attempt whose handler has thrown this error, including the step that caused it. */
@@ -297,32 +306,81 @@ export class Workflow {
    * Runs a step, a wait or a `children` call. `begin` starts the call, and must throw synchronously only for wrong
    * arguments, which count as a misuse. For all other errors, it must reject.
    */
-  async #call<Value>(call: Call, name: string, begin: (scope: Scope) => Promise<Next<Value>>): Promise<Value> {
+  async #call<Value>(call: Call, name: string, begin: (site: CallSite) => Promise<Next<Value>>): Promise<Value> {
+    const scope = this.#scope
+    const branch = scope.root.calling
+    if (!scope.isOnSavedPath) this.#followUnsavedErrors(scope, branch, name)
     if (this.#isOver || this.#saveError !== undefined) return await this.#refuse()
     const position = this.#names.size
-    const scope = this.#scope
+    const { overlaps } = scope
+    const open = overlaps.opened(branch, call !== 'step' && call !== 'children')
+    const isSaved = open.follows.size > 0 && hasSaved(this.#run.owner.job, name)
+    if (isSaved) overlaps.begun(open)
     let next: Next<Value>
     if (this.#hasOpenCall && scope === this.#handler) this.#isParallel = true
-    scope.openCalls++
     for (const released of this.#progressCalls) released.resolve()
     this.#inProgress++
     try {
-      next = await this.#checked(name, () => begin(this.#claim(call, name)))
+      next = await this.#checked(name, () => {
+        this.#claim(call, name, scope)
+        return begin({ scope, branch, admit: () => this.#admit(name, scope, open) })
+      })
+      if (open.isPause && !isSaved) await this.#admitBesideOthers(name, scope, open)
+      if ('value' in next) overlaps.ended(open)
     } catch (error) {
-      scope.openCalls--
+      overlaps.ended(open)
+      overlaps.failed(branch)
       if (error instanceof OtherListError) throw this.#mistaken(name, error)
-      if (!(error instanceof SaveError)) throw error
-      this.#saveError ??= error
-      throw this.#run.errors.note(error, { kind: 'mistake', step: name })
+      throw error instanceof SaveError ? this.#noteSaveError(name, error) : error
     } finally {
-      if (--this.#inProgress === 0) this.#closing?.resolve()
-      this.#suspendSoon()
+      this.#leaveProgress()
     }
-    if ('wait' in next) return await this.#wait(next.wait, position).finally(() => scope.openCalls--)
-    scope.openCalls--
+    if ('wait' in next) return await this.#wait(next.wait, position).finally(() => overlaps.ended(open))
     // After an abort, an earlier outcome may not have been delivered, so this outcome must not be delivered either.
     this.#run.owner.signal.throwIfAborted()
     return next.value
+  }
+
+  #leaveProgress(): void {
+    if (--this.#inProgress === 0) this.#closing?.resolve()
+    this.#suspendSoon()
+  }
+
+  #noteSaveError(step: string, error: SaveError): SaveError {
+    // A retry must warn of any work that it would repeat.
+    if (!(this.#saveError instanceof ResultSaveError)) this.#saveError = error
+    return this.#run.errors.note(error, { kind: 'mistake', step })
+  }
+
+  /** Stops the calling code if it makes a new call after an error that is not saved. See unsaved-errors.ts. */
+  #followUnsavedErrors(scope: Scope, branch: Branch, call: string): void {
+    if (this.#isRunOver || this.#saveError !== undefined || scope.refusedFallback !== undefined) return
+    const isInterrupted = scope.interruption !== undefined
+    // The other branches of `together` are only stopped. They have not seen the error.
+    if (isInterrupted && !branch.hasUnsavedError) return
+    const { job } = this.#run.owner
+    const verdict = scope.unsaved.verdictOn(!isInterrupted && hasSaved(job, call))
+    if (verdict === 'retry') {
+      scope.refusedFallback = { ...(scope.unsaved.all[0] as UnsavedError), call }
+      this.#interrupt(scope, scope.refusedFallback.error)
+    } else if (verdict === 'save') {
+      for (const unsaved of scope.unsaved.all) void this.#saveFailure(unsaved)
+      this.#stop(restartForFallback(job.lastAttempt === true))
+      scope.holdError = this.#endError()
+    }
+  }
+
+  async #saveFailure({ step, save }: UnsavedError): Promise<void> {
+    this.#inProgress++
+    // Any other error means that the attempt has lost its job.
+    await save().catch((error) => error instanceof SaveError && this.#noteSaveError(step, error))
+    this.#leaveProgress()
+  }
+
+  /** Refuses the open waits and the further calls of this code, because it has got an error that is not saved. */
+  #interrupt(scope: Scope, error: unknown): void {
+    scope.interruption = Object(error) === error ? (error as Error) : new Error(String(error), { cause: error })
+    if (scope === this.#handler) this.#rejectWaits(this.#endError())
   }
 
   /** Runs `check`, and treats whatever it throws synchronously as an invalid call by the handler: see `#mistaken`. */
@@ -339,10 +397,19 @@ export class Workflow {
    * failed step, and undo other steps.
    */
   #mistaken(name: string | undefined, error: unknown): unknown {
-    const work = this.#work
     const reason = `the handler has made a wrong call. ${error instanceof Error ? error.message : inspect(error)}`
-    this.#hold({ reason, step: isName(name) ? name : work?.name }, 'The job continues when a corrected release runs it')
-    if (work !== undefined) work.holdError = this.#holdError
+    const step = isName(name) ? name : this.#work?.name
+    return this.#holdAtCall({ reason, step }, 'The job continues when a corrected release runs it')
+  }
+
+  /** Holds the job because of the current call, and returns what that call throws. */
+  #holdAtCall(hold: HoldRequest, advice: string): Error {
+    const work = this.#work
+    this.#hold(hold, advice)
+    if (work !== undefined && this.#holdError !== undefined) {
+      work.holdError = this.#holdError
+      this.#hasSpoiledWork = 'held' in (this.suspension as Suspension).fields
+    }
     return this.#endError()
   }
 
@@ -350,7 +417,7 @@ export class Workflow {
    * Records that this run has reached the wait. Later runs must reach it too, unless an unsaved error came before it.
    */
   #noteWaitCalled(name: string): void {
-    if (this.#run.errors.areAllFinal) this.#pin.sureWaits.push(name)
+    if (this.#handler.isOnSavedPath) this.#pin.sureWaits.push(name)
     this.#missing.made('wait', name)
   }
 
@@ -358,34 +425,45 @@ export class Workflow {
    * Delays a new step or `children` call until this run has repeated the calls of earlier runs, and the job's version
    * is saved. Returns undefined if the call may begin at once.
    */
-  #admit(name: string): Promise<void> | undefined {
-    if (!this.#missing.count) return this.#pin.save()
-    this.#missing.blocked.push(name)
-    this.#suspendSoon()
-    return this.#missing.untilAllMade().then(() => (this.#isOver ? this.#refuse() : this.#pin.save()))
+  #admit(name: string, scope: Scope, open: OpenCall): Promise<void> | undefined {
+    if (scope === this.#handler && this.#missing.count) {
+      this.#missing.blocked.push(name)
+      this.#suspendSoon()
+      return this.#missing.untilAllMade().then(() => (this.#isOver ? this.#refuse() : this.#admit(name, scope, open)))
+    }
+    return this.#admitBesideOthers(name, scope, open)?.then(() => this.#pin.save()) ?? this.#pin.save()
   }
 
-  /**
-   * Checks that a step or wait is allowed here, and reserves its name, which a run may use only once. Returns the state
-   * of the calling code: the handler, or a step's work.
-   */
-  #claim(call: Call, name: string): Scope {
+  /** Delays or refuses a new call that is not safe beside the other open calls after a failure. See overlaps.ts. */
+  #admitBesideOthers(name: string, scope: Scope, open: OpenCall): Promise<void> | undefined {
+    const { overlaps } = scope
+    if (!open.isPause && overlaps.clashes(open)) {
+      const reason = `a branch has reached ${JSON.stringify(name)} while other code handles a failed step`
+      return Promise.reject(this.#holdAtCall({ reason, step: name }, adviceForOverlap))
+    }
+    if (!overlaps.mustWait(open)) return void overlaps.begun(open)
+    // The call does not count as in progress meanwhile, so the job can be suspended for a backoff or for children.
+    this.#leaveProgress()
+    return overlaps.untilRestHasEnded(open).then(() => {
+      this.#inProgress++
+      // The call now also relies on the failures that the rest has had meanwhile.
+      scope.undoable.clear()
+      return this.#isOver || this.#saveError ? this.#refuse() : this.#admitBesideOthers(name, scope, open)
+    })
+  }
+
+  /** Checks that a step or wait is allowed here, and reserves its name, which a run may use only once. */
+  #claim(call: Call, name: string, scope: Scope): void {
     const cannot = () => `Cannot call ${call} with the name ${inspect(name, { maxStringLength: maxStepNameLength })}`
     if (!isName(name)) throw new TypeError(`${cannot()}: give ${wantedName}`)
     if (this.#names.has(name))
       throw new TypeError(`${cannot()} twice: give each step and each wait its own name, in a loop with a number`)
-    const work = this.#work
     // A wait inside a step is refused: the wait begins only after all steps have ended, and this step would wait for
     // it.
-    if (work !== undefined && call !== 'step')
-      throw new TypeError(`${cannot()} within the step ${JSON.stringify(work.name)}: call it before or after the step`)
+    if (scope instanceof StepWork && call !== 'step')
+      throw new TypeError(`${cannot()} within the step ${JSON.stringify(scope.name)}: call it before or after the step`)
     this.#names.add(name)
-    const scope = work ?? this.#handler
-    scope.lastCall = name
-    warnOfOverlap(this.#run, scope)
-    warnOfUnsavedError(this.#run, scope)
     if (scope.undoable.size > 0) scope.undoable.clear()
-    return scope
   }
 
   /** Whether any step, wait or `children` call of this run has begun and not ended. */
@@ -395,10 +473,15 @@ export class Workflow {
 
   /** Whether the calling code may begin no further step or wait, for example because the attempt was aborted. */
   get #isOver(): boolean {
-    if (this.#run.owner.signal.aborted || this.#scope.interruption !== undefined) return true
+    return this.#scope.interruption !== undefined || this.#isRunOver
+  }
+
+  /** Whether the run has ended for the calling code, for a reason other than that code's own interruption. */
+  get #isRunOver(): boolean {
+    if (this.#run.owner.signal.aborted) return true
     if (this.#holdError === undefined && (!this.#hasReturned || this.#missing.count)) return false
     // Even after the handler has returned or the job is held, a running step's work may call nested steps, unless it
-    // has made an invalid call.
+    // has stopped the run itself.
     const work = this.#work
     return work === undefined || work.holdError !== undefined
   }
@@ -460,7 +543,7 @@ export class Workflow {
   /** Ends the attempt if it can make no more progress: only waits are left, or the workflow cannot continue. */
   #suspendSoon(): void {
     if (this.#holdError !== undefined) {
-      if (this.#inProgress === 0 && !this.#run.owner.signal.aborted) this.#abort('the hold', this.#holdError)
+      if (this.#inProgress === 0 && !this.#run.owner.signal.aborted) this.#abort(this.#holdError)
     } else if (this.#missing.count) this.#holdIfStalled()
     else if (this.#hasOnlyWaitsLeft) {
       // Wait one turn of the event loop, so the handler can begin the step that follows a finished step.
@@ -493,16 +576,21 @@ export class Workflow {
     if (stop !== undefined) missing.stalled(stop, (hold) => this.#hold(hold, adviceForPath))
   }
 
-  /**
-   * Puts the job on hold, because its workflow cannot continue. The signal aborts only after the running steps are
-   * saved. Otherwise each new try of the held job would repeat their work.
-   */
+  /** Puts the job on hold, because its workflow cannot continue. */
   #hold(hold: HoldRequest, advice: string): void {
     const { owner, parts } = this.#run
     if (this.suspension !== null || owner.signal.aborted) return
-    this.suspension = suspensionOfHold(hold)
-    this.#holdError = suspendedError(this.suspension)
     parts.report(ownError('job-held', `The job is held, because ${hold.reason}. ${advice}`), owner.job)
+    this.#stop(suspensionOfHold(hold))
+  }
+
+  /**
+   * Refuses all further calls, and ends the attempt with this outcome. The signal aborts only after the running steps
+   * are saved. Otherwise the next run would repeat their work.
+   */
+  #stop(suspension: Suspension): void {
+    this.suspension ??= suspension
+    this.#holdError ??= suspendedError(this.suspension)
     this.#rejectWaits(this.#endError())
     this.#suspendSoon()
   }
@@ -510,12 +598,13 @@ export class Workflow {
   /** Ends the attempt for a wait or a snooze: records the outcome to send, and aborts the handler's signal. */
   #suspend(suspension: Suspension): void {
     this.suspension ??= suspension
-    this.#abort(suspension.what, suspendedError(suspension))
+    this.#abort(suspendedError(suspension))
   }
 
-  /** Aborts the handler's signal, and warns if the handler still runs after `lingeringMs`. `what` names the cause. */
-  #abort(what: string, reason: SidecarError): void {
+  /** Aborts the handler's signal, and warns if the handler still runs after `lingeringMs`. */
+  #abort(reason: SidecarError): void {
     const { owner, parts } = this.#run
+    const { what } = this.suspension as Suspension
     this.#cancelWarning = inBackgroundAfter(lingeringMs, () => {
       const message = `The handler still runs, so ${what} cannot begin: stop when the signal aborts, and rethrow its reason`
       parts.report(ownError('handler-lingers', message), owner.job)

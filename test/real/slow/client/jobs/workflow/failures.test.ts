@@ -1,9 +1,9 @@
-// Steps that fail: their own attempts, saved failures, retries by an operator, and warnings.
+// Steps that fail: their own attempts, saved failures, and retries by an operator.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '../../../../../../src/js/client/calls/waiting.ts'
-import { JobError } from '../../../../../../src/js/client/client.ts'
+import { type JobContext, JobError } from '../../../../../../src/js/client/client.ts'
 import { failing, shareNode, startOwnNode } from '../../../../../tools/client/jobs/workflow-kit.ts'
 
 const start = shareNode()
@@ -135,33 +135,53 @@ test('a final failure within a step is final for that step, and a retry runs bot
   assert.deepEqual(runs, ['card', 'wallet', 'wallet'])
 })
 
-test('an error that is not saved reaches the handler as it is, and a worker warns of it once', async (t) => {
-  const { queue, add, reaches, reported } = start(t)
-  const thrown = new RangeError('no paper')
-  queue.work(async ({ id }, { step }) => {
-    const printing = step('print', () => Promise.reject(thrown))
-    if (id === 'a') return await printing
-    assert.equal(await printing.catch((error) => error), thrown)
-    await step('mail', () => {})
-    await step('close', () => {})
+const emptied: Record<string, (context: JobContext, work: () => unknown) => unknown> = {
+  'a job': (_, work) => work(),
+  'a step': ({ step }, work) => step('list', work, { attempts: 3 }),
+  'a step whose error is caught': ({ step }, work) => step('list', work).catch(() => 'no users'),
+  'a step beside a wait': ({ step, sleep }, work) => Promise.allSettled([step('list', work), sleep('pause', '1h')]),
+}
+for (const [what, handle] of Object.entries(emptied)) {
+  test(`a Set in the result of ${what} fails the job once, and a retry counts as risky`, async (t) => {
+    const { queue, add, reaches } = start(t)
+    const work = t.mock.fn(() => ({ none: new Map(), users: [{ roles: new Set(['admin']) }] }))
+    queue.work((_, context) => handle(context, work))
+    await add()
+    const { error, attempts } = await reaches('failed')
+    assert.match(String(error), /users\[0\]\.roles, which is a Set/)
+    assert.match(String(error), /has succeeded/)
+    const risky = await Array.fromAsync(queue.list({ retryRisk: true }), ({ id }) => id)
+    assert.deepEqual([attempts, work.mock.callCount(), risky], [1, 1, ['a']])
   })
-  await add({ attempts: 2 })
-  const { attempts, failedStep } = await reaches('failed')
-  assert.deepEqual([attempts, failedStep, reported('step-error-unsaved')], [2, 'print', []])
-  for (const { id } of await queue.addMany([1, 2])) await queue.result(id)
-  assert.match(reported('step-error-unsaved').join('\n'), /^.*the step "print".*the option `attempts` \(1 will do\).*$/)
+}
+
+test('every call that sends a value refuses a Map, and takes an empty one', async (t) => {
+  const { raft, queue, add } = start(t)
+  await add()
+  const calls: Record<string, (value: unknown) => Promise<unknown>> = {
+    add: (value) => queue.add(value),
+    addMany: (value) => queue.addMany([value]),
+    update: (value) => queue.update('a', { data: value }),
+    meta: (value) => queue.update('a', { meta: { cart: value } }),
+    send: (value) => queue.send('a', 'cart', value),
+    key: (value) => raft.kv.set('cart', value),
+    transaction: (value) => raft.transaction({ then: [{ set: 'cart', value }] }),
+    propose: (value) => raft.propose(value, { wait: 'committed' }),
+    proposeBatch: (value) => raft.proposeBatch([value], { wait: 'committed' }),
+  }
+  for (const [name, call] of Object.entries(calls)) {
+    const refusal = { name: 'TypeError', message: /items, which is a Map: JSON would lose its contents/ }
+    await assert.rejects(async () => await call({ items: new Map([['lamp', 2]]) }), refusal, name)
+    await call({ items: new Map() })
+  }
 })
 
-test('a result that JSON empties is saved, and a worker warns of it once', async (t) => {
-  const { queue, add, reaches, reported } = start(t)
-  queue.work(async (_, { step }) => {
-    await step('empty', () => new Map())
-    await step('page 1', () => ({ users: [{ roles: new Set(['admin']) }] }))
-    return await step('page 2', () => new Map([[1, 2]]))
-  })
+test('a Map in the data of a child holds the job before any child is added', async (t) => {
+  const { queue, add, held } = start(t)
+  queue.work((_, { children }) => children('parts', [{ queue: 'parts', data: new Map([[1, 2]]) }]))
   await add()
-  assert.deepEqual((await reaches('done')).result, {})
-  assert.match(reported('step-result-emptied').join('\n'), /^The step "page 1" .* Set in `result.users\[0\].roles`.*$/)
+  assert.match((await held()).reason, /Cannot send a Map/)
+  assert.deepEqual(await Array.fromAsync(queue.children('a')), [])
 })
 
 test('no step runs after one whose work has happened and cannot be saved', async (t) => {

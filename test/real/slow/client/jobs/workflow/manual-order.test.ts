@@ -22,7 +22,7 @@ async function order(
   failures: Failures,
   { losesAnswers = false, isLate = false, isCalledOff = false },
 ) {
-  const { queue, add, pass, wake, overlaps } = start(t)
+  const { queue, add, pass, wake } = start(t)
   const left = { ...failures }
   const effects = new Set<string>()
   const late: (() => unknown)[] = []
@@ -60,7 +60,7 @@ async function order(
   carryOutLate()
   assert.deepEqual([...effects].sort(), result === 'shipped' ? ['charged', 'reserved', 'shipped'] : [])
   const needsOperator = failures.hasShipped ?? (result !== 'shipped' && (failures.refund ?? failures.release))
-  assert.deepEqual([retries, overlaps], [needsOperator ? 1 : 0, []])
+  assert.equal(retries, needsOperator ? 1 : 0)
   return { result, queue }
 }
 

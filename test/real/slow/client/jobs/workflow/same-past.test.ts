@@ -1,5 +1,6 @@
 // Random handlers with a crash around every save: each run sees a beginning of what the last run sees.
-// Further jobs meet errors that are not saved. No job is ever held. An unhandled rejection fails the test.
+// Further jobs catch errors that are not saved. A job is held only if branches outside `together` meet after a failure.
+// An unhandled rejection fails the test.
 //
 // A seed determines a handler. The first job of a seed has no crash, and counts the saves. Then one job crashes before
 // each save arrives, and one before its answer does. The seed does not determine the timing of the connection, so a
@@ -31,6 +32,10 @@ interface Trial {
   readonly crash: { readonly atSave: number; readonly arrives: boolean } | null
   /** What each run has seen. */
   readonly runs: string[][]
+  /** The steps whose fallback has begun. */
+  readonly fallbacks: Set<string>
+  /** The steps that have run again after their fallback. */
+  readonly repeated: string[]
   saves: number
   /** The token of the attempt that has crashed. */
   crashed?: number
@@ -38,7 +43,7 @@ interface Trial {
 
 interface Run {
   readonly raft: Client
-  readonly code: Trial['code']
+  readonly trial: Trial
   readonly job: Job
   readonly context: JobContext
   readonly random: Random
@@ -48,24 +53,44 @@ interface Run {
 const seedRange = process.env.REPLAY_SEEDS ?? `${testSeed}-${testSeed + 7}`
 const [firstSeed = testSeed, lastSeed = firstSeed] = seedRange.split('-').map(Number)
 
-test('every run of a random handler sees the same past through crashes, and is never held', async (t) => {
-  const { raft, queue, pass, reported } = await startOwnNode(t)
+test('every run of a random handler sees the same past through crashes, and is held only for an overlap', async (t) => {
+  const { raft, queue, pass } = await startOwnNode(t)
   const trials = new Map<string, Trial>()
+  /** Why each held job was held. */
+  const held = new Map<string, string>()
   const childRandom = new Random(firstSeed)
   interceptSaves(t, trials)
   raft.queue('parts').work(() => outcomeOf(childRandom), { slots: 50 })
   queue.work((job, context) => handle(raft, trials.get(job.id) ?? assert.fail(), job, context), {
     slots: 50,
+    onError(error, job) {
+      if (Object(error).code !== 'job-held') return
+      held.set(String(job?.id), String(error))
+      queue.remove(String(job?.id)).catch(() => {})
+    },
   })
 
   async function run(seed: number, code: Trial['code'], crashes: readonly Trial['crash'][]): Promise<Trial[]> {
     const root = partOf(new Random(seed), 0, 'n')
     const ends = crashes.map(async (crash) => {
       const id = `seed ${seed}, ${code}, crash ${JSON.stringify(crash)}`
-      const trial: Trial = { root, code, crash, random: new Random(seed), runs: [], saves: 0 }
+      const trial: Trial = {
+        root,
+        code,
+        crash,
+        random: new Random(seed),
+        runs: [],
+        fallbacks: new Set(),
+        repeated: [],
+        saves: 0,
+      }
       trials.set(id, trial)
       await queue.add(null, { id, attempts: 1 })
-      await queue.result(id)
+      // A held job is cancelled.
+      await queue.result(id).catch((error) => assert(held.has(id), error))
+      assert.deepEqual(trial.repeated, [], `Two ways with ${id}`)
+      if (held.has(id))
+        assert(hasOverlap(root) && held.get(id)?.includes('handles a failed step'), `${id}: ${held.get(id)}`)
       const last = trial.runs.at(-1) ?? []
       if (code === 'steady')
         for (const seen of trial.runs) assert.deepEqual(seen, last.slice(0, seen.length), `Another past with ${id}`)
@@ -83,7 +108,6 @@ test('every run of a random handler sees the same past through crashes, and is n
     ending.catch(() => {})
     while (!isOver) {
       await Promise.all([pass(childRandom.pick([5, 20, 100])), raft.queue('parts').retryAll()])
-      assert.deepEqual(reported('job-held'), [], `A job was held, at the latest ${[...trials.keys()].at(-1)}`)
     }
     return await ending
   }
@@ -96,8 +120,8 @@ test('every run of a random handler sees the same past through crashes, and is n
     crashed += (await run(seed, 'steady', crashes)).filter((trial) => trial.crashed !== undefined).length
     await run(seed, 'flaky', [null, ...crashes.slice(-2)])
   }
-  t.diagnostic(`${trials.size} jobs, ${crashed} crashes`)
-  assert(crashed > 0)
+  t.diagnostic(`${trials.size} jobs, ${crashed} crashes, ${held.size} held`)
+  assert(crashed > 0 && held.size < trials.size)
 })
 
 function partOf(random: Random, depth: number, name: string): Part {
@@ -107,13 +131,18 @@ function partOf(random: Random, depth: number, name: string): Part {
   return { name, hops, kind: random.pick(combinations), parts }
 }
 
+function hasOverlap(part: Part): boolean {
+  if (!('parts' in part)) return part.kind === 'nested'
+  return (part.kind !== 'together' && part.kind !== 'sequence') || part.parts.some(hasOverlap)
+}
+
 async function handle(raft: Client, trial: Trial, job: Job, context: JobContext): Promise<void> {
   const seen: string[] = []
   let hasReturned = false
   function see(event: string): void {
     if (!hasReturned && !context.signal.aborted) seen.push(event)
   }
-  const run = { raft, job, context, code: trial.code, random: trial.random, see }
+  const run = { raft, job, context, trial, random: trial.random, see }
   trial.runs.push(seen)
   await runPart(trial.root, run).catch(() => {})
   // So there is a replay of all that came before.
@@ -136,10 +165,12 @@ async function runPart(part: Part, run: Run): Promise<unknown> {
 }
 
 async function begin(part: Part, run: Run): Promise<unknown> {
-  const { raft, job, code, random } = run
+  const { raft, job, trial, random } = run
+  const { code } = trial
   const { step, sleep, waitFor, waitForAny, children } = run.context
   const { name } = part
   async function work(): Promise<number> {
+    if (trial.fallbacks.has(name)) trial.repeated.push(name)
     await turns(random.integer(8))
     if (code === 'flaky' && random.integer(3) === 0) throw new Error('not saved')
     return outcomeOf(random)
@@ -154,7 +185,7 @@ async function begin(part: Part, run: Run): Promise<unknown> {
   switch (part.kind) {
     case 'step':
       return await step(name, work).catch(async (error) => {
-        await step(`${name}-fallback`, () => {})
+        await step(`${name}-fallback`, () => void trial.fallbacks.add(name))
         throw error
       })
     case 'tries':

@@ -14,7 +14,7 @@ const day = { timeout: '1d' } as const
 const nothing = () => {}
 
 test('the catch runs after a backoff, a message and a child of other branches', async (t) => {
-  const { raft, queue, add, wake, reaches, errors, overlaps } = start(t)
+  const { raft, queue, add, wake, reaches, errors } = start(t)
   const effects: string[] = []
   const parts = raft.queue(`${queue.name}-parts`)
   let tries = 0
@@ -38,7 +38,7 @@ test('the catch runs after a backoff, a message and a child of other branches', 
   await reaches('blocked')
   parts.work(() => effects.push('pack'))
   assert.deepEqual((await reaches('done')).result, ['ship', 'book', 'pack', 'no tax number'])
-  assert.deepEqual([errors, overlaps], [[], []])
+  assert.deepEqual(errors, [])
 })
 
 test('one retry runs all failed steps again, also nested ones, after later steps of a sibling', async (t) => {
@@ -107,34 +107,51 @@ const unsavedEnds: Record<string, (context: JobContext) => Promise<unknown>> = {
   'a text that a step throws': ({ step }) => step('ship', () => Promise.reject('busy')),
   'its own error for one that is not saved': ({ step }) => step('ship', failing('other')).catch(failing('busy')),
   'the error of an inner step': ({ step }) => step('outer', () => step('ship', failing('busy'))),
-  'such an error of a nested branch': ({ together, step, sleep }) =>
+  'such an error of a nested branch': ({ together, step, waitFor }) =>
     together(
-      () => sleep('nested', '1d'),
+      () => waitFor('nested', day),
       () => step('ship', failing('busy')),
     ),
-  'a result that cannot be saved': ({ step }) => step('ship', () => ({ toJSON: () => assert.fail('busy') })),
 }
 for (const [what, branch] of Object.entries(unsavedEnds)) {
-  test(`a branch that ends with ${what} fails the attempt at once, whatever the catch does`, async (t) => {
-    const { queue, add, reaches, reported } = start(t)
+  test(`a branch that ends with ${what} fails the attempt, and the catch runs after the last one`, async (t) => {
+    const { queue, add, reaches } = start(t)
     const refund = t.mock.fn()
-    queue.work(async (_, context) => {
-      const { together, step, waitFor, snooze } = context
-      try {
-        await together(
-          () => waitFor('paid', day),
-          () => branch(context),
-        )
-      } catch {
-        await nextTurn()
-        await step('refund', refund).catch(nothing)
-        await snooze('1h').catch(nothing)
-      }
-    })
-    await add({ attempts: 1 })
-    assert.match(String((await reaches('failed')).error), /busy/)
-    assert.deepEqual([refund.mock.callCount(), reported('step-error-unsaved')], [0, []])
+    queue.work((_, context) => refundAfter(branch, refund, context))
+    await add({ attempts: 2, minBackoff: '1h' })
+    assert.match(String((await reaches('delayed')).error), /busy|other/)
+    await queue.update('a', { delay: 0 })
+    // With the failure saved, the other branches are no longer stopped.
+    await until('the wait of the other branch', async () => (await queue.get('a'))?.waits?.length)
+    assert.equal(refund.mock.callCount(), 0)
+    for (const name of ['paid', 'nested']) await queue.send('a', name)
+    await until('the refund', () => refund.mock.callCount() === 1)
   })
+}
+
+test('a branch whose result cannot be saved fails the job, whatever the catch does', async (t) => {
+  const { queue, add, reaches } = start(t)
+  const refund = t.mock.fn()
+  const branch = ({ step }: JobContext) => step('ship', () => ({ toJSON: () => assert.fail('busy') }))
+  queue.work((_, context) => refundAfter(branch, refund, context))
+  await add()
+  const { error, attempts } = await reaches('failed')
+  assert.match(String(error), /busy/)
+  assert.deepEqual([refund.mock.callCount(), attempts], [0, 1])
+})
+
+async function refundAfter(branch: (context: JobContext) => unknown, refund: () => void, context: JobContext) {
+  const { together, step, waitFor, snooze } = context
+  try {
+    await together(
+      () => waitFor('paid', day),
+      () => branch(context),
+    )
+  } catch {
+    await nextTurn()
+    await step('refund', refund).catch(nothing)
+    await snooze('1h').catch(nothing)
+  }
 }
 
 test('after such an error, a running step is saved with its inner steps, and the next attempt continues', async (t) => {
@@ -155,8 +172,8 @@ test('after such an error, a running step is saved with its inner steps, and the
   assert.deepEqual(attempts, { ship: [1, 2], inner: [1], next: [2] })
 })
 
-test('a branch may catch an error that is not saved, with the usual warning', async (t) => {
-  const { queue, add, reaches, reported } = start(t)
+test('a branch may catch an error that is not saved, and no later step relies on it unsaved', async (t) => {
+  const { queue, add, reaches } = start(t)
   queue.work((_, { together, step }) =>
     together(
       () => step('print', failing('no paper')).catch(() => 'skipped'),
@@ -164,11 +181,12 @@ test('a branch may catch an error that is not saved, with the usual warning', as
     ).catch(({ message }) => step('refund', () => message)),
   )
   await add({ attempts: 1 })
-  assert.deepEqual([(await reaches('done')).result, reported('step-error-unsaved').length], ['own', 1])
+  const { result, meta } = await reaches('done')
+  assert.deepEqual([result, 'step!print' in Object(meta)], ['own', true])
 })
 
 test('within a step, an error that is not saved fails that step, and a retry reaches a saved failure', async (t) => {
-  const { queue, add, reaches, overlaps } = start(t)
+  const { queue, add, reaches } = start(t)
   const undo = t.mock.fn()
   let flaw = 'unsaved'
   queue.work((_, { together, step }) => {
@@ -177,15 +195,16 @@ test('within a step, an error that is not saved fails that step, and a retry rea
         () => step('a', () => flaw === 'none' || failing(flaw)(), flaw === 'saved' ? once : undefined),
         () => step('b', nothing).then(() => step('c', () => 'c')),
       ).catch((error) => (flaw === 'saved' ? Promise.reject(error) : step('undo', undo).catch(nothing)))
-    return step('outer', work, once)
+    return step('outer', work, flaw === 'saved' ? once : { attempts: 2, minBackoff: '1h' })
   })
   await add()
-  for (const next of ['saved', 'none']) {
-    assert.equal((await reaches('failed')).error, flaw)
-    flaw = next
-    await queue.retry('a')
-  }
-  assert.deepEqual([(await reaches('done')).result, undo.mock.callCount(), overlaps], [[true, 'c'], 0, []])
+  assert.equal(Object((await reaches('delayed')).meta?.['step#outer']).error.message, 'unsaved')
+  flaw = 'saved'
+  await queue.update('a', { delay: 0 })
+  assert.equal((await reaches('failed')).error, 'saved')
+  flaw = 'none'
+  await queue.retry('a')
+  assert.deepEqual([(await reaches('done')).result, undo.mock.callCount()], [[true, 'c'], 0])
 })
 
 test('while a branch waits or is cancelled, the catch gets the end of the run instead of a failure', async (t) => {
@@ -242,32 +261,6 @@ for (const [what, wrong] of Object.entries(wrongArguments)) {
     await add()
     assert.match((await held()).reason, new RegExp(`Cannot call together, because its argument 2 is ${what}: `))
     assert.equal(branch.mock.callCount(), 0)
-  })
-}
-
-const both = ({ step }: JobContext) => Promise.all([step('a', nothing), step('b', nothing)])
-const overlapping: Record<string, (context: JobContext) => Promise<unknown>> = {
-  'in the handler': both,
-  'with a wait': ({ step, sleep }) => Promise.race([sleep('a', '1h'), nextTurn().then(() => step('b', nothing))]),
-  'in a branch': (context) => context.together(nothing, () => both(context)),
-  'in the work of a step': (context) => context.step('outer', () => both(context)),
-  'beside together': ({ together, step }) => Promise.all([together(() => step('a', nothing)), step('b', nothing)]),
-  'after together': (context) => context.together(nothing, nothing, nothing).then(() => both(context)),
-}
-for (const [where, handler] of Object.entries(overlapping)) {
-  test(`calls that overlap ${where} give one warning for all jobs and workers of the queue`, async (t) => {
-    const { queue, errors, overlaps } = start(t)
-    for (const id of ['first', 'second']) {
-      const worker = queue.work((_, context) => handler(context))
-      await queue.add(null, { id })
-      await queue.result(id)
-      await worker.stop()
-    }
-    assert.deepEqual([errors, overlaps.length], [[], 1])
-    assert.match(
-      String(overlaps[0]?.message),
-      /^The handler has called "b" while .*`together`\. .* raise the worker's `version`$/,
-    )
   })
 }
 

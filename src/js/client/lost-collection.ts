@@ -1,14 +1,14 @@
-// Finds a Map or a Set that JSON writes without its contents. A snapshot of such a state would replace the commands
-// in the log, and the contents would be gone at the next restore.
+// Finds a Map or a Set that JSON writes without its contents. Those contents would be lost silently, whether the
+// value is a job's data, a command or a snapshot.
 
 import { types } from 'node:util'
-import type { Json } from '../exact-json.ts'
+import type { Json } from './exact-json.ts'
 
 type Collection = ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
 
 export interface LostCollection {
   readonly kind: 'Map' | 'Set'
-  /** The way from the state to the collection, such as `.users[3].roles`. */
+  /** The way from the value to the collection, such as `.users[3].roles`. */
   readonly path: string
 }
 

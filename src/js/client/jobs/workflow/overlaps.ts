@@ -1,0 +1,140 @@
+// Makes a `catch` around `Promise.all` act like one around `together`:
+//
+//     try { await Promise.all([step('check', check), step('pack', pack).then(() => step('ship', ship))]) }
+//     catch { await step('refund', refund) }
+//
+// If `check` fails, the `catch` begins while the other branch still packs, and the order would ship after its refund.
+// Each turn of the event loop delivers one outcome (order.ts), so the cause of each call is known. The calls that
+// follow from a failure are its catch. The calls that were open at that time, and those that follow from them, are its
+// rest.
+//
+// A new call of the catch waits until the rest has no step, backoff or child left. It cannot wait for a sleep or a
+// message, because that may be the loser of a race. So the rest may wake up after the catch has begun. If it then
+// reaches a new step while the catch is open, neither order is safe, and the job is held.
+
+import { type Deferred, deferred } from '../../calls/waiting.ts'
+import { afterMicrotasks, afterTurn } from '../../clock.ts'
+import type { Branch } from './branch.ts'
+
+/** The failure of a call while other calls were open. It concerns only the calls within its branch. */
+interface Failure {
+  readonly branch: Branch
+  /** Whether the catch may have had an effect, in this run or in an earlier one. */
+  hasCatchBegun: boolean
+}
+
+export interface OpenCall {
+  readonly branch: Branch
+  /** The failures to whose catch the call belongs. */
+  readonly follows: ReadonlySet<Failure>
+  /** Whether the call is a sleep or a wait for a message. */
+  readonly isPause: boolean
+}
+
+const noFailures: ReadonlySet<Failure> = new Set()
+
+/** The open calls of the handler, or of one step's work. */
+export class Overlaps {
+  readonly #open = new Set<OpenCall>()
+  readonly #failures: Failure[] = []
+  readonly #blocked = new Map<OpenCall, Deferred<void>>()
+  /** What the outcome of this turn follows. Undefined in a turn without an outcome, such as that of a timer. */
+  #cause: ReadonlySet<Failure> | undefined
+
+  opened(branch: Branch, isPause: boolean): OpenCall {
+    const call = { branch, isPause, follows: this.#causeOf(branch) }
+    this.#open.add(call)
+    return call
+  }
+
+  /** Records that the call has begun, in this run or in an earlier one. */
+  begun({ follows }: OpenCall): void {
+    for (const failure of follows) failure.hasCatchBegun = true
+  }
+
+  /** Call it in the turn in which the calling code gets the outcome. */
+  ended(call: OpenCall): void {
+    this.#open.delete(call)
+    if (this.#failures.length === 0) return
+    // A step that a crash has interrupted leaves no record. So the catch may have begun while the rest was asleep.
+    if (call.isPause)
+      for (const failure of this.#failures)
+        if (isRestOf(failure, call) && !this.#hasBusyRest(failure)) failure.hasCatchBegun = true
+    this.#setCause(call.follows)
+    // The rest gets this turn to make its next call.
+    if (this.#blocked.size > 0) afterTurn(() => this.#unblock())
+  }
+
+  /** Records that code in this branch gets an error in this turn, from a call that has ended or from `together`. */
+  failed(branch: Branch): void {
+    if (!this.#open.values().some((other) => other.branch.isWithin(branch))) return
+    const failure = { branch, hasCatchBegun: false }
+    this.#setCause(new Set(this.#causeOf(branch)).add(failure))
+    this.#failures.push(failure)
+  }
+
+  /** Whether this new step is safe neither before nor after the open catch of another branch. */
+  clashes(call: OpenCall): boolean {
+    if (this.#failures.length === 0) return false
+    return this.#open.values().some((other) => {
+      const failures = failuresBetween(other, call)
+      if (failures.some(({ hasCatchBegun }) => hasCatchBegun)) return true
+      // Two branches have failed, and their calls would wait for each other. Either may be the outer `catch`.
+      return failures.length > 0 && !other.isPause && failuresBetween(call, other).length > 0
+    })
+  }
+
+  mustWait(call: OpenCall): boolean {
+    if (call.follows.size === 0) return false
+    return this.#open.values().some((other) => !other.isPause && failuresBetween(call, other).length > 0)
+  }
+
+  /** Resolves when the call no longer has to wait. That includes the end of the run, which ends every open call. */
+  untilRestHasEnded(call: OpenCall): Promise<void> {
+    const unblocked = deferred<void>()
+    this.#blocked.set(call, unblocked)
+    return unblocked.promise
+  }
+
+  #unblock(): void {
+    for (const [call, unblocked] of this.#blocked) {
+      if (this.mustWait(call)) continue
+      this.#blocked.delete(call)
+      unblocked.resolve()
+    }
+  }
+
+  #hasBusyRest(failure: Failure): boolean {
+    return this.#open.values().some((call) => !call.isPause && isRestOf(failure, call))
+  }
+
+  /**
+   * After a timer or a query, a call may belong to the catch or to the rest. It waits like the catch. If the catch is
+   * open already, the call counts as a rest that comes too late.
+   */
+  #causeOf(branch: Branch): ReadonlySet<Failure> {
+    if (this.#failures.length === 0) return noFailures
+    if (this.#cause !== undefined) return this.#cause
+    const follows = new Set(this.#failures.filter((failure) => branch.isWithin(failure.branch)))
+    for (const other of this.#open)
+      for (const failure of other.follows) if (follows.delete(failure)) failure.hasCatchBegun = true
+    this.#setCause(follows)
+    return follows
+  }
+
+  #setCause(cause: ReadonlySet<Failure>): void {
+    this.#cause = cause
+    afterMicrotasks(() => {
+      this.#cause = undefined
+    })
+  }
+}
+
+function isRestOf(failure: Failure, call: OpenCall): boolean {
+  return call.branch.isWithin(failure.branch) && !call.follows.has(failure)
+}
+
+/** The failures that have the first call in their catch, and the second call in their rest. */
+function failuresBetween(ofCatch: OpenCall, ofRest: OpenCall): Failure[] {
+  return [...ofCatch.follows].filter((failure) => ofCatch.branch.isWithin(failure.branch) && isRestOf(failure, ofRest))
+}
