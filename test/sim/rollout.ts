@@ -10,7 +10,7 @@ const previous = floorVersion
 const next = newestVersion
 
 export interface RolloutOptions {
-  /** The nodes begin with the previous release. That changes nothing while this release adds no cluster version. */
+  /** The nodes begin with the previous release. */
   readonly isActive: boolean
   /**
    * False while the members change, because the operator would have to know whether the last member of the previous

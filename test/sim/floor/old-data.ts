@@ -39,9 +39,10 @@ export function hasOldData(seed: number): boolean {
 export function withOldData(profile: Profile, without: readonly string[]): Profile {
   if (!hasOldData(profile.seed) || without.includes('old-data')) return profile
   const random = new Random(profile.seed, 'old data')
-  const first = random.pick([0, ...clusterVersions.filter((version) => version < floorVersion)])
+  const released = clusterVersions.filter((version) => version <= floorVersion)
+  const first = random.pick([0, ...released.filter((version) => version < floorVersion)])
   // The old leader was perhaps raising the version when it stopped, even to the floor.
-  const second = random.chance(0.4) ? random.pick(clusterVersions.filter((version) => version > first)) : null
+  const second = random.chance(0.4) ? random.pick(released.filter((version) => version > first)) : null
   const writes = (name: string, version: number) =>
     Array.from({ length: random.below(6) }, (_, at) => drawWrite(random, profile, `old-${name}${at}`, version))
   const commands = [

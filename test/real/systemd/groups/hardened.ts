@@ -117,8 +117,8 @@ async function checkSudoLogs(world: World, { type }: Tutorial): Promise<void> {
   })
   await world.step('Neither an upgrade of one machine nor its rollback adds a secret', async () => {
     await type(relabelDeb('next', '99.0.0'))
-    await sendsNoSecret('s|n3: {|& package: /root/work/next.deb,|', [n3])
-    await sendsNoSecret('s| package: /root[^,]*,||', [n3])
+    await sendsNoSecret('s|n3: {|& package: next.deb,|', [n3])
+    await sendsNoSecret('s| package: next.deb,||', [n3])
   })
   await world.step('The dry run warns, and names a line of sudoers that exempts the user', async () => {
     const warning = await dryRun()
