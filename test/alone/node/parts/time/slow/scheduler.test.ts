@@ -26,7 +26,12 @@ async function leaderWith(definitions: readonly Definition[], oldVersion?: numbe
     const payload = encodeStoreCommand({ op: 'schedule', name: `s${at}`, ...definition, json: '1' })
     return { kind: 'store', payload, key: null, traceparent: null } as const
   })
-  const kit = new NodeKit({ voters: ['n1'], storeVersion: oldVersion ?? newestVersion, hasApplication: false })
+  const kit = new NodeKit({
+    voters: ['n1'],
+    version: newestVersion,
+    storeVersion: oldVersion ?? newestVersion,
+    hasApplication: false,
+  })
   kit.clock.wallMs = startMs
   for (const command of oldVersion === undefined ? [] : commands.splice(0))
     applyBeforeLog(kit.node.store, command.payload, startMs)
