@@ -5,8 +5,10 @@
 // pauses and tries again later. Unchanged code waits too, when one branch has new work and another still replays. In
 // that case, the replaying branch soon makes the missing calls.
 //
-// Unchanged code skips saved steps too: those in the work of a saved step, and the fallback for an error that does not
-// happen again. So only records with the mark `sure` count as missing.
+// Unchanged code skips the steps in the work of a saved step. So only steps with the mark `sure` count as missing.
+//
+// Release 0.12 also left the mark off every call that followed an unsaved error. Repeating the failed step of such a
+// job could pay for an order twice. So if a job has an unmarked step, all calls that cannot be nested count too.
 
 import { type Deferred, deferred } from '../../calls/waiting.ts'
 import { type Cancel, inBackgroundAfter } from '../../clock.ts'
@@ -42,8 +44,14 @@ export class MissingCalls {
     this.#run = run
     const { records, owner } = run
     const add = (kind: WorkflowCallKind, name: string) => this.#missing.set(keyOf(kind, name), name)
-    for (const { kind, name } of records.sureOnes(['success', 'failure', 'tries', 'childList']))
-      add(kind === 'childList' ? 'children' : 'step', name)
+    const steps = [...records.ofKinds(['success', 'failure', 'tries', 'childList'])]
+    for (const { kind, name, isSure } of steps)
+      if (isSure || kind === 'tries' || kind === 'childList') add(kind === 'childList' ? 'children' : 'step', name)
+    if (steps.some(({ isSure, isSleep }) => !isSure && !isSleep)) {
+      const ended = [...steps.filter(({ isSleep }) => isSleep), ...records.ofKinds(['waitEnd', 'anyEnd'])]
+      const open = owner.job.waits?.filter(({ kind }) => kind === 'sleep' || kind === 'message') ?? []
+      for (const { name } of [...ended, ...open]) add('wait', name)
+    }
     const waits = records.get('pin', '')?.waits
     // Skip a listed wait that has no record. A job that started over before cluster version 12 is stored without its
     // waits, but with this list.

@@ -54,15 +54,15 @@ export class RecordWriter {
     return record === undefined ? undefined : Object(record)
   }
 
-  /** The records of these kinds with the mark `sure`, apart from those with the stored mark `passed`. */
-  *sureOnes(kinds: readonly Kind[]): Iterable<{ kind: Kind; name: string }> {
+  /** The records of these kinds, apart from those with the stored mark `passed`. */
+  *ofKinds(kinds: readonly Kind[]): Iterable<{ kind: Kind; name: string; isSure: boolean; isSleep: boolean }> {
     const { meta } = this.#owner.job
     for (const entry in meta) {
       const kind = kinds.find((one) => entry.startsWith(prefixes[one]))
-      const record = Object(meta[entry])
-      if (kind === undefined || !record.sure) continue
+      if (kind === undefined) continue
       const name = entry.slice(prefixes[kind].length)
-      if (this.get('passed', name) === undefined) yield { kind, name }
+      const { sure, until } = Object(meta[entry])
+      if (this.get('passed', name) === undefined) yield { kind, name, isSure: !!sure, isSleep: until !== undefined }
     }
   }
 

@@ -119,6 +119,25 @@ test("within a step without attempts, the fallback waits for the job's last atte
   assert.deepEqual([(await reaches('done')).result, runs], ['invoice', ['card', 'card', 'card', 'invoice']])
 })
 
+test('a job that has waited after its fallback without a saved failure is held before the step runs again', async (t) => {
+  const { queue, add, wake, reaches, held } = start(t)
+  const { runs, work, pay } = shopWith({})
+  let isCorrected = false
+  await add()
+  const slept = { n: 3, until: '2030-01-01T08:00:00.000Z' }
+  await queue.update('a', { meta: { 'step:invoice': { n: 2, result: 'invoice' }, 'step:cooling-off': slept } })
+  queue.work(async (_, context) => {
+    const { step, sleep, saved } = context
+    const way = await (isCorrected && saved('invoice') ? step('invoice', work('invoice')) : pay(context))
+    await sleep('cooling-off', '1h')
+    return [way, await step('ship', work('ship'))]
+  })
+  assert.match((await held()).reason, /reached "card" without calling "cooling-off"/)
+  isCorrected = true
+  await wake()
+  assert.deepEqual([(await reaches('done')).result, runs], [['invoice', 'ship'], ['ship']])
+})
+
 test('a job that has taken its fallback without a saved failure stays on that path', async (t) => {
   const { queue, add, wake, reaches } = start(t)
   const { runs, work, pay } = shopWith({ card: 1 })
