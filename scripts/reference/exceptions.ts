@@ -83,7 +83,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'A worker can still begin steps for 10 seconds after its job is cancelled or passed on. A step that begins in those 10 seconds can overlap a refund by `onFailure` or by another attempt. A step that is in progress when its job is cancelled is not saved, so it runs again if a retry of the parent continues that job.',
     'Code outside steps is stopped only by its signal, and so is a step that has begun. If the node of the worker is frozen or cut off, the signal may abort only when that node returns.',
     'After its wait, a message counts as received once the job saves a step, or its handler returns, throws or waits again. If you cancel the job before that, the message goes to `onUnread`, although the handler may have got it. If the job has no saved version yet, it counts as received if you cancel the job during its first run after the wait.',
-    'A workflow starts no new work until it has repeated its saved steps. This check leaves out the steps after an error that was not saved, and is weaker with goroutines and threads. It also misses a step that was interrupted before its outcome was saved, so a release that forgot to raise its version can pass that step by.',
+    'A workflow starts no new work until it has repeated its saved steps. This check is weaker with goroutines and threads. It also misses a step that was interrupted before its outcome was saved, so a release that forgot to raise its version can pass that step by.',
   ],
   'The order of a group': [
     'A handler that [ignores its timeout](../jobs/failures.md#when-the-handler-hangs) or its cancellation holds up its group for only 10 seconds.',
