@@ -17,6 +17,12 @@ import { placeOf } from './patience.ts'
 import type { HandlerRun } from './run.ts'
 import { hasSaved } from './version.ts'
 
+export const adviceForPath =
+  "If the steps have changed, raise the worker's `version`, and keep the old steps for older jobs. " +
+  'If some have taken the new path meanwhile, recognise them with `saved`. ' +
+  'If the steps are the same, move the code whose result differs between runs into a step, or cancel the job. ' +
+  'Cancelling undoes no finished step, and reports the messages that the job has not read'
+
 /** The kind of a workflow call. A step and a wait with the same name are different calls. */
 export type WorkflowCallKind = 'step' | 'children' | 'wait'
 

@@ -31,6 +31,10 @@ export interface OpenCall {
   readonly isPause: boolean
 }
 
+export const adviceForOverlap =
+  'Run the branches with `together` instead of Promise.all or Promise.race. ' +
+  'If this job has undone its work already, recognise that with `saved`, and leave the step out'
+
 const noFailures: ReadonlySet<Failure> = new Set()
 
 /** The open calls of the handler, or of one step's work. */

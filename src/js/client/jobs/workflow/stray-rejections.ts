@@ -8,7 +8,7 @@
 // too, and the `finally` blocks of the others would never run. A listener for `unhandledRejection` would not stop the
 // application's own listener from exiting. So while an attempt ends, `process.emit` leaves out these errors alone.
 
-import { afterTurn } from '../../clock.ts'
+import { afterTurn, inBackgroundAfter } from '../../clock.ts'
 import { causesOf } from '../error-text.ts'
 
 interface Filter {
@@ -23,6 +23,35 @@ interface Filter {
 /** Copies of this package share one filter, because neither could remove its own from under that of the other. */
 const key = Symbol.for('raft-sidecar: stray rejections')
 const shared = globalThis as { [key]?: Filter }
+
+/** How long errors stay hidden after parallel calls. An abandoned branch rejects only after its `finally` blocks. */
+const branchCleanupMs = 1000
+
+/** The errors that end one attempt. They are hidden from `unhandledRejection` until its handler and steps have ended. */
+export class HiddenErrors {
+  hasParallelCalls = false
+  /** For each error, the function that stops hiding it. Null after `close`. */
+  #stops: Map<object, () => void> | null = new Map()
+
+  get isClosed(): boolean {
+    return this.#stops === null
+  }
+
+  add(error: object): void {
+    if (this.#stops === null) this.#afterBranchCleanup(ignoreRejections(error))
+    else if (!this.#stops.has(error)) this.#stops.set(error, ignoreRejections(error))
+  }
+
+  close(): void {
+    for (const stop of this.#stops?.values() ?? []) this.#afterBranchCleanup(stop)
+    this.#stops = null
+  }
+
+  #afterBranchCleanup(act: () => void): void {
+    if (this.hasParallelCalls) inBackgroundAfter(branchCleanupMs, act)
+    else act()
+  }
+}
 
 /** Ignores unhandled rejections with this error, until a turn after the call of the returned function. */
 export function ignoreRejections(error: object): () => void {

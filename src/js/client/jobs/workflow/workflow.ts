@@ -23,15 +23,15 @@ import type { Branch } from './branch.ts'
 import { children, childrenHashOf, OtherListError, refuseOtherList } from './child-step.ts'
 import { Errors, Scope } from './errors.ts'
 import { type HoldRequest, suspensionOfHold } from './hold.ts'
-import { MissingCalls, type StopPoint } from './missing-calls.ts'
+import { adviceForPath, MissingCalls, type StopPoint } from './missing-calls.ts'
 import { Order } from './order.ts'
-import type { OpenCall } from './overlaps.ts'
+import { adviceForOverlap, type OpenCall } from './overlaps.ts'
 import type { Owner, WorkerParts } from './owner.ts'
 import { Pin } from './pin.ts'
 import { isName, RecordWriter, ResultSaveError, SaveError, wantedName } from './records.ts'
 import type { CallSite, HandlerRun } from './run.ts'
 import { Step } from './step.ts'
-import { ignoreRejections } from './stray-rejections.ts'
+import { HiddenErrors } from './stray-rejections.ts'
 import { refuseWrongBranches, together } from './together.ts'
 import { triesOf } from './tries.ts'
 import { failureBeforeFallback, restartForFallback, type UnsavedError } from './unsaved-errors.ts'
@@ -52,19 +52,6 @@ type Call = 'step' | 'sleep' | 'waitFor' | 'waitForAny' | 'children'
 
 const progressTimeoutMs = 5000
 const lingeringMs = 10_000
-/**
- * How long the errors that end an attempt stay hidden from `unhandledRejection` after parallel calls. An abandoned
- * branch rejects only after its `finally` blocks have run.
- */
-const branchCleanupMs = 1000
-const adviceForPath =
-  "If the steps have changed, raise the worker's `version`, and keep the old steps for older jobs. " +
-  'If some have taken the new path meanwhile, recognise them with `saved`. ' +
-  'If the steps are the same, move the code whose result differs between runs into a step, or cancel the job. ' +
-  'Cancelling undoes no finished step, and reports the messages that the job has not read'
-const adviceForOverlap =
-  'Run the branches with `together` instead of Promise.all or Promise.race. ' +
-  'If this job has undone its work already, recognise that with `saved`, and leave the step out'
 
 /** Runs the steps, waits and children of one attempt, and decides when the attempt is suspended or the job is held. */
 export class Workflow {
@@ -79,7 +66,6 @@ export class Workflow {
   readonly #waits: { readonly wait: WantedWait; readonly position: number; readonly ended: Deferred<never> }[] = []
   /** Number of calls that are running their work, writing, or waiting to deliver their outcome. */
   #inProgress = 0
-  #isParallel = false
   #hasReturned = false
   #hasSpoiledWork = false
   /**
@@ -100,11 +86,7 @@ export class Workflow {
   /** The `progress` calls that are waiting for their write. They resolve early when a step or wait begins. */
   readonly #progressCalls = new Set<Deferred<void>>()
   #cancelWarning: Cancel | undefined
-  /**
-   * The errors that end this attempt, which are hidden from `unhandledRejection`. Each maps to the function that stops
-   * hiding it. Null after `close`.
-   */
-  #ignored: Map<object, () => void> | null = new Map()
+  readonly #hidden = new HiddenErrors()
 
   constructor(owner: Owner, parts: WorkerParts) {
     const records = new RecordWriter(owner, parts)
@@ -129,7 +111,7 @@ export class Workflow {
 
   /** Whether the handler and its steps have ended. The last write of the progress may still be on its way. */
   get hasEnded(): boolean {
-    return this.#ignored === null
+    return this.#hidden.isClosed
   }
 
   /** Whether the job cannot continue because the work of a step has made an invalid call, such as a wait. */
@@ -295,8 +277,7 @@ export class Workflow {
       await this.#closing.promise
     }
     this.#cancelWarning?.()
-    for (const stop of this.#ignored?.values() ?? []) this.#runAfterBranchCleanup(stop)
-    this.#ignored = null
+    this.#hidden.close()
     await this.#progress?.close()
   }
 
@@ -317,7 +298,7 @@ export class Workflow {
     const isSaved = open.follows.size > 0 && hasSaved(this.#run.owner.job, name)
     if (isSaved) overlaps.begun(open)
     let next: Next<Value>
-    if (this.#hasOpenCall && scope === this.#handler) this.#isParallel = true
+    if (this.#hasOpenCall && scope === this.#handler) this.#hidden.hasParallelCalls = true
     for (const released of this.#progressCalls) released.resolve()
     this.#inProgress++
     try {
@@ -521,17 +502,8 @@ export class Workflow {
   #endError(): Error {
     const ofRun: Error | undefined = this.#run.owner.signal.reason ?? this.#holdError ?? this.#saveError
     const error = ofRun ?? this.#scope.interruption ?? handlerHasReturnedError()
-    if (this.#ignored === null) this.#runAfterBranchCleanup(ignoreRejections(error))
-    else if (!this.#ignored.has(error)) this.#ignored.set(error, ignoreRejections(error))
+    this.#hidden.add(error)
     return error
-  }
-
-  /**
-   * Calls `act` at once. After parallel calls, it first gives abandoned branches time to run their `finally` blocks.
-   */
-  #runAfterBranchCleanup(act: () => void): void {
-    if (this.#isParallel) inBackgroundAfter(branchCleanupMs, act)
-    else act()
   }
 
   /** Rejects all open waits, and the steps that are blocked until the calls of earlier runs are repeated. */
