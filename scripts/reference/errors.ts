@@ -49,9 +49,14 @@ const advice: Advice = {
   'job-ambiguous': ['no change', 'Also give the `queue`.'],
   'job-ended': ['no change', 'Add a new job, or update a done job with `retry: true`.'],
   'job-finished': ['no change', 'Do nothing. The first finish counts.'],
+  'job-has-steps': ['no change', 'Give `keepSteps: true` to keep the steps, or `false` to run them again.'],
   'job-not-failed': [
     'no change',
     'To run a held or delayed job now, use `raft-sidecar run-now`, which ends its earliest wait. To run a done job again, update it with `retry: true` and its data.',
+  ],
+  'retry-risk': [
+    'not_applied',
+    'Give the filter `retryRisk`: false retries the other jobs, and true only the risky ones.',
   ],
   'schedule-not-found': ['no change', 'Check the name with `raft-sidecar schedules`.'],
   'job-not-found': [

@@ -43,12 +43,9 @@ export function addFindingCommands({ command, timed, call }: Builders, { confirm
     .addHelpText(
       'after',
       '\nA retry does not undo what onFailure or a parent has done about the failure, such as a refund.\n' +
-        'In a terminal, the retry of such a job asks first. In a script, it continues, and says so.',
+        'In a terminal, the retry of such a job asks first. A script that retries many jobs\nmust then add --no-retry-risk or --retry-risk.',
     )
-    .addHelpText(
-      'after',
-      examples('retry mails welcome-7', 'retry mails --all --no-retry-risk', 'retry mails --search ETIMEDOUT'),
-    )
+    .addHelpText('after', examples('retry mails welcome-7', 'retry mails --all', 'retry mails --search ETIMEDOUT'))
     .action(
       call((client, queue: string, id: string | undefined, options: AllOptions) =>
         retry(client, queue, id, { ...options, confirm, stderr }),

@@ -179,14 +179,15 @@ ${examples(`send orders order-7 paid '{"cents":990}'`, 'send orders order-7 paid
   timed('edit', 'change the data, the priority or the due time of a job that is not running', 30)
     .argument('<queue>', 'name of the queue', parseName)
     .argument('<id>', 'id of the job', parseName)
-    .option('--data <data>', 'new data; this deletes the saved steps of the job, and cancels its children')
+    .option('--data <data>', 'new data for the job')
     .option('--keep-steps', 'with --data: keep the saved steps, the waits and the children')
+    .option('--no-keep-steps', 'with --data: run the finished steps again, and cancel the children')
     .option('--priority <number>', 'jobs with a higher number start first', parsePriority)
     .option('--delay <duration>', 'start after this time; 0s is now; a workflow moves only its earliest wait')
     .addOption(new Option('--at <time>', `start at this time, ${timeHelp}`).conflicts('delay'))
     .addHelpText(
       'after',
-      '\nIn a terminal, --data asks first if it starts a workflow over. In a script, it warns, and continues.',
+      '\nFor a workflow that has begun, --data needs --keep-steps or --no-keep-steps. A terminal asks instead.',
     )
     .addHelpText(
       'after',

@@ -817,8 +817,7 @@ export const problemNames = [
    * retry or delete them. A child whose parent is done or cancelled does not count.
    *
    * Read their errors with `raft-sidecar jobs QUEUE --state failed`. Fix the cause, and run `raft-sidecar retry QUEUE
-   * --all --no-retry-risk`. That leaves out jobs whose failure `onFailure` or a parent may have compensated. For a
-   * child job whose parent has failed, run that command for the parent's queue.
+   * --all`. For a child job whose parent has failed, run that command for the parent's queue.
    *
    * **After a restore, check your own records first.** A job that is failed in the backup may have succeeded since.
    * Retry only the others, with `raft-sidecar retry QUEUE ID`.

@@ -129,7 +129,7 @@ type UpdateJob struct {
 
 // JobUpdate changes what is not zero.
 type JobUpdate struct {
-	// New data clears the saved steps, and cancels the children. A running job refuses it.
+	// New data for a job with saved steps or children needs KeepSteps or StartOver. A running job refuses it.
 	Data       any
 	Meta       map[string]any // sets these entries; the others stay
 	DeleteMeta []string
@@ -138,6 +138,7 @@ type JobUpdate struct {
 	At         time.Time
 	Retry      bool // gives a failed job all its attempts again
 	KeepSteps  bool // With Data, it keeps the saved steps, the children and the waits.
+	StartOver  bool // With Data, it runs the finished steps again, and cancels the children.
 }
 
 // SendMessage keeps a message for the WaitFor of a job.
@@ -239,7 +240,11 @@ func (c UpdateJob) writeChange(o *object, _ trace) {
 	o.maybeDelay("delay", update.Delay)
 	o.maybeTime("at", update.At)
 	o.maybeTrue("retry", update.Retry)
-	o.maybeTrue("keepSteps", update.KeepSteps)
+	if update.KeepSteps && update.StartOver {
+		o.fail(invalid("Cannot update a job with both KeepSteps and StartOver: set one of them"))
+	} else if update.KeepSteps || update.StartOver {
+		o.bool("keepSteps", update.KeepSteps)
+	}
 }
 
 func (c SendMessage) writeChange(o *object, _ trace) {

@@ -99,9 +99,8 @@ func (q Queue[Data, Result]) Count(ctx context.Context, filter JobFilter) (int, 
 	return answer.Count, err.orNil()
 }
 
-// RetryAll is like Retry, for the matching jobs that have failed or that pause after a failed attempt. A retry does not
-// undo a job that OnFailure has added, such as a refund. RetryRisk: Ptr(false) skips the failed jobs that have such
-// a job.
+// RetryAll is like Retry, for the matching jobs that have failed or that pause after a failed attempt. If a match is
+// risky, it fails with the code "retry-risk" and changes nothing, unless the filter has RetryRisk.
 func (q Queue[Data, Result]) RetryAll(ctx context.Context, filter JobFilter) (JobCount, error) {
 	return q.client.changeJobs(ctx, filter.requestOf("POST", "/v1/jobs/*/retry", q.name))
 }

@@ -136,7 +136,7 @@ func isFinal(err *Error) bool {
 		// These errors may go away, but the worker does not resend after them. A long wait would make the job exceed
 		// maxRun and run again.
 		err.has("too-many-queues", "job-ambiguous", ErrJobNotFound, "job-not-failed", "job-not-waiting") ||
-		err.has("job-running", "job-ended", "unique-in-use"))
+		err.has("job-running", "job-ended", "job-has-steps", "unique-in-use"))
 }
 
 // replacement is what to send instead of an outcome that the sidecar will never accept. It is nil if nothing is simpler.

@@ -12,6 +12,7 @@ import {
 } from '../../common/job-words.ts'
 import { inflect, plural } from '../../common/words.ts'
 import {
+  type ChangeJobsOptions,
   type Client,
   type JobCount,
   type JobEvent,
@@ -28,7 +29,15 @@ import type { Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
 import { givenFilter } from './job-filters.ts'
-import { agreeTo, notConfirmed, type RiskOptions, surveyRemoval } from './job-risks.ts'
+import {
+  agreeTo,
+  type Choice,
+  notConfirmed,
+  type RiskOptions,
+  requireConsent,
+  surveyRemoval,
+  throwWithFlags,
+} from './job-risks.ts'
 import { emptyHint, isEmpty, noJob } from './queues.ts'
 import { table } from './table.ts'
 import { endText, jobErrorText, nextWait, waitsText, waitText } from './workflow-words.ts'
@@ -86,7 +95,7 @@ export async function retry(client: Client, name: string, id: string | undefined
   const call = { timeoutMs: options.timeout }
   const answer: JobCount =
     id === undefined
-      ? await queue.retryAll(await agreedRetries(queue, { ...givenFilter(options), ...call }, options))
+      ? await retryMany(queue, { ...givenFilter(options), ...call }, options)
       : await retryOne(queue, id, options)
   const { withFailureJob } = answer
   const note = withFailureJob === undefined ? '' : `. For ${withFailureJob} of them, ${notUndone}`
@@ -137,26 +146,19 @@ function insteadOfRetry(job: JobInfo): string | null {
   return `it has not failed, but ${doing}. To run it now, use ${command}${effect}`
 }
 
-/**
- * Returns the filter for a retry of many jobs. If a failure among them may have been compensated, a person at the
- * terminal must confirm first, and a script gets a warning. Throws if the person declines.
- */
-async function agreedRetries(
-  queue: Queue,
-  filter: JobFilter & { readonly timeoutMs: number },
-  asking: RiskOptions,
-): Promise<JobFilter> {
-  if (filter.hasFailureJob || filter.state === 'delayed' || filter.retryRisk !== undefined) return filter
-  const count = await queue.count({ ...filter, state: 'failed', retryRisk: true })
-  if (count === 0 && asking.confirm !== null) {
-    // No job needs confirmation now, but a job may fail before the retry. So filter out jobs with a risk. Queues
-    // without `onFailure` keep the faster, unfiltered retry.
-    const { settings } = await queue.info({ timeoutMs: filter.timeoutMs })
-    return settings.onFailure ? { ...filter, retryRisk: false } : filter
-  }
-  const warning = count === 0 ? null : retryRiskOfMany(`${plural(count, 'job')} of ${queue.name}`)
-  await agreeTo(warning, asking, 'To leave out such jobs, add --no-retry-risk')
-  return filter
+const riskChoice: Choice = {
+  code: 'retry-risk',
+  advice: 'To leave out the risky jobs, add --no-retry-risk. To retry only those, add --retry-risk',
+}
+
+/** Retries the matching jobs. If some are risky, that needs the filter `retryRisk`, or the consent of a person. */
+async function retryMany(queue: Queue, filter: ChangeJobsOptions, { confirm }: RiskOptions): Promise<JobCount> {
+  const isChosen = filter.state === 'delayed' || filter.retryRisk !== undefined
+  const count = isChosen ? 0 : await queue.count({ ...filter, state: 'failed', retryRisk: true })
+  if (count === 0) return await queue.retryAll(filter).catch((error) => throwWithFlags(error, riskChoice))
+  await requireConsent(retryRiskOfMany(`${plural(count, 'job')} of ${queue.name}`), riskChoice, confirm)
+  // Only the HTTP API offers `any`. With one request for each kind, a unique key's older job could be retried.
+  return await queue.retryAll({ ...filter, retryRisk: 'any' as never })
 }
 
 /** Runs `raft-sidecar run-now`: ends the delay of the job `id`, or of all jobs that match the filters. */

@@ -14,7 +14,7 @@ import { toJson } from '../number-text.ts'
 import type { OutputOptions, Printed } from '../sidecar-call.ts'
 import { columns, oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
-import { agreeTo } from './job-risks.ts'
+import { type Choice, requireConsent, throwWithFlags } from './job-risks.ts'
 import { flagOf } from './queue-settings.ts'
 import { noJob } from './queues.ts'
 import { fieldLines, table } from './table.ts'
@@ -22,7 +22,7 @@ import { timelineRows, waitsText } from './workflow-words.ts'
 
 export interface EditOptions extends TimeoutOption, OutputOptions {
   readonly data?: string
-  readonly keepSteps?: true
+  readonly keepSteps?: boolean
   readonly priority?: number
   readonly delay?: string
   readonly at?: string
@@ -64,15 +64,20 @@ async function findFailureJob(client: Client, job: JobResponse, timeoutMs: numbe
   return null
 }
 
+const stepChoice: Choice = {
+  code: 'job-has-steps',
+  advice: 'To keep the finished steps, add --keep-steps. To run them again, add --no-keep-steps',
+}
+
 export async function editJob(
   client: Client,
   queue: string,
   id: string,
-  { data, keepSteps, priority, delay, at, timeout, json }: EditOptions,
-  { stdin, confirm, stderr }: CliEnvironment,
+  { data, keepSteps, priority, delay, at, timeout }: EditOptions,
+  { stdin, confirm }: CliEnvironment,
 ): Promise<Printed> {
-  if (keepSteps && data === undefined)
-    throw usageError('--keep-steps needs --data: without new data, the steps stay anyway')
+  if (keepSteps !== undefined && data === undefined)
+    throw usageError(`--${keepSteps ? '' : 'no-'}keep-steps needs --data: without new data, the steps stay anyway`)
   if ([data, priority, delay, at].every((change) => change === undefined))
     throw usageError('Say what to change: give --data, --priority, --delay or --at')
   const read = async () => (data === undefined ? undefined : await readData(data, stdin, 'The data'))
@@ -81,10 +86,10 @@ export async function editJob(
   const value = isTyped ? undefined : await read()
   const jobs = client.queue(queue)
   const before = data === undefined || keepSteps ? null : await jobs.get(id, { timeoutMs: timeout })
-  const asking = { confirm, stderr, ...given({ json }) }
-  await agreeTo(before && startOverRiskOf(before), asking, 'To keep the finished steps, add --keep-steps')
-  const changes = given({ data: isTyped ? await read() : value, keepSteps, priority, delay, at })
-  await jobs.update(id, changes, { timeoutMs: timeout })
+  const risk = keepSteps === undefined && before && startOverRiskOf(before)
+  if (risk) await requireConsent(risk, stepChoice, confirm)
+  const changes = { data: isTyped ? await read() : value, keepSteps: risk ? false : keepSteps, priority, delay, at }
+  await jobs.update(id, given(changes), { timeoutMs: timeout }).catch((error) => throwWithFlags(error, stepChoice))
   return { json: { queue, id }, text: `Changed the job ${oneLine(id)} of ${queue}${clearedStepsText(before)}` }
 }
 
@@ -93,7 +98,7 @@ function clearedStepsText(before: JobResponse | null): string {
   const steps = before?.timeline?.filter(({ kind, state }) => kind === 'step' && state === 'done') ?? []
   if (steps.length === 0) return ''
   const names = oneLine(steps.map(({ name }) => name).join(', '), maxValueLength)
-  return `\nWithout --keep-steps, it starts over. These finished steps run again: ${names}`
+  return `\nIt starts over. These finished steps run again: ${names}`
 }
 
 /** Formats the whole record of a job as text. */

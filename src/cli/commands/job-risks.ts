@@ -1,5 +1,5 @@
-// What a command does before it forgets or repeats a job's work: a person at a terminal must agree, and a script gets
-// a warning on standard error and continues.
+// What a command does before it forgets or repeats a job's work: a person at a terminal must agree. A script gets a
+// warning if the command names what happens, and is refused if a flag must make a choice.
 
 import { maxJobsForWarning, owingStates, removalRiskOfMany, unknownRemovalRisk } from '../../common/begun-work.ts'
 import { type ChangeJobsOptions, type JobInfo, type Queue, SidecarError } from '../../js/client/client.ts'
@@ -18,19 +18,32 @@ const maxLengthForWarning = 2 * 1024 * 1024
 
 export type RiskOptions = OutputOptions & Pick<CliEnvironment, 'confirm' | 'stderr'>
 
-/** Asks or warns, unless `risk` is null. Throws if the person declines. `advice` says how to avoid the risk. */
-export async function agreeTo(
-  risk: string | null,
-  { confirm, stderr, json }: RiskOptions,
-  advice?: string,
-): Promise<void> {
+/** Asks or warns, unless `risk` is null. Throws if the person declines. */
+export async function agreeTo(risk: string | null, { confirm, stderr, json }: RiskOptions): Promise<void> {
   if (risk === null) return
-  if (confirm === null) {
-    const warning = advice === undefined ? risk : `${risk} ${advice}`
-    stderr(`${json ? JSON.stringify({ warning: oneLine(warning) }) : `Warning: ${oneLine(warning)}`}\n`)
-  } else if (!(await confirm(`${oneLine(advice === undefined ? risk : `${risk} ${advice}.`)} Continue?`))) {
-    throw notConfirmed(advice === undefined ? 'Nothing was changed' : `Nothing was changed. ${advice}`)
-  }
+  if (confirm === null) stderr(`${json ? JSON.stringify({ warning: oneLine(risk) }) : `Warning: ${oneLine(risk)}`}\n`)
+  else if (!(await confirm(`${oneLine(risk)} Continue?`))) throw notConfirmed('Nothing was changed')
+}
+
+/** A choice that the node needs before it repeats work. */
+export interface Choice {
+  /** The code with which the node refuses a change that lacks the choice. */
+  readonly code: string
+  /** Names the flags that make the choice. */
+  readonly advice: string
+}
+
+/** Resolves if a person accepts the risk. Otherwise it throws, also in a script. */
+export async function requireConsent(risk: string, { code, advice }: Choice, confirm: RiskOptions['confirm']) {
+  if (confirm === null)
+    throw new CliFailure(cliExitCodes.refused, code, `Nothing was changed. ${oneLine(risk)} ${advice}`)
+  if (!(await confirm(`${oneLine(risk)} Continue?`))) throw notConfirmed(`Nothing was changed. ${advice}`)
+}
+
+/** Rethrows the error. The node may find a risk that the command has not seen, and its refusal names no flags. */
+export function throwWithFlags(error: unknown, { code, advice }: Choice): never {
+  if (!(error instanceof SidecarError) || error.code !== code) throw error
+  throw new CliFailure(cliExitCodes.refused, code, `Nothing was changed, because work may be repeated. ${advice}`)
 }
 
 export function notConfirmed(message: string): CliFailure {

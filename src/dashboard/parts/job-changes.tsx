@@ -241,7 +241,7 @@ export async function changeMatching(change: JobAction, queue: string, filter: Q
     async (fields) => {
       // A job may begin a wait for a message after the count.
       const waitsForMessage = change === 'run' && (messageWaits === 0 || fields.has('spare')) ? 'false' : undefined
-      const retryRisk = change === 'retry' && !fields.has('risky') ? 'false' : undefined
+      const retryRisk = change !== 'retry' ? undefined : fields.has('risky') ? 'any' : 'false'
       if (change === 'run') refuseOtherWaits(seen, (await read({ to })).jobs)
       const answer = await call<JobCount>(
         'POST',

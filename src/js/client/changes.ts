@@ -150,16 +150,14 @@ interface Place {
 }
 
 export interface JobUpdate<Data = unknown> extends MetaPatch {
-  /**
-   * New data clears the saved steps and waits, and cancels the children, unless you give `keepSteps`. Messages stay. A
-   * running job refuses it.
-   */
+  /** A job with saved steps or children also needs `keepSteps`. Messages stay. A running job refuses new data. */
   readonly data?: Data
   /**
-   * With `data`: the job keeps its saved steps, waits and children, so no finished step runs again. Existing children
-   * keep their data. The job is held if the new data changes its path. In that case, restore the old data.
+   * With `data`. True keeps the saved steps, the waits, and the children with their data. The job is held if the new
+   * data changes its path: then restore the old data. False starts the job over, so its finished steps run again, and
+   * its children are cancelled.
    */
-  readonly keepSteps?: true
+  readonly keepSteps?: boolean
   /** The new priority. Jobs with a higher priority start first. */
   readonly priority?: number
   /** For a waiting or delayed job. 0 runs it now. Of several waits, only the earliest moves. */

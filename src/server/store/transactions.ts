@@ -187,11 +187,12 @@ function growthOf(
       return grows && tables.sizeBytes > tables.maxBytes + earlierReserveBytes ? 'store-full' : 0
     }
     case 'update-job': {
-      const queue = queues.get(change.queue)
-      const job = queue?.jobs.get(change.id)
-      if (queue === undefined || job === undefined) return 'job-not-found'
+      const job = queues.get(change.queue)?.jobs.get(change.id)
+      if (job === undefined) return 'job-not-found'
       const isOwn = conditions.some((one) => hasToken(one) && one.queue === change.queue && one.id === change.id)
-      return refusalOfUpdate(queue, job, change, isOwn) ?? draft?.update(change) ?? growthOfUpdate(job, change, version)
+      return (
+        refusalOfUpdate(queues, job, change, isOwn) ?? draft?.update(change) ?? growthOfUpdate(job, change, version)
+      )
     }
     case 'send': {
       if (followsItsAdd(changes, change)) return draft?.send(change) ?? jobOverheadBytes + memoryOf(change.json)

@@ -22,6 +22,15 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
   ...inStoreTest('waits', 'new data ends the waits and deletes the records', [
     bug('waits: steps deleted in spite of keepSteps', 'server/store/commands/transaction.ts', ' && !keepsSteps', ''),
   ]),
+  bug('steps: new data deletes them unasked', 'server/store/jobs/editing.ts', 'meta.records > 0', 'false'),
+  ...inStoreTest('new-data', 'a job with children', [
+    bug(
+      'steps: new data cancels children unasked',
+      'server/store/jobs/editing.ts',
+      'families.countIn(family) > 0',
+      'false',
+    ),
+  ]),
   ...inStoreTest('waits', 'a retry runs the failed step again', [
     bug('waits: retry keeps the failed step', meta, 'prefixes.failure + step, ', ''),
   ]),

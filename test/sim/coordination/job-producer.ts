@@ -107,14 +107,14 @@ export class JobProducer {
         ? [
             { op: 'cancel-job', queue, id },
             { op: 'delete-job', queue, id },
-            { ...update, json },
+            { ...update, json, clearsSteps: true },
             { ...update, priority: random.pick([-1, 0, 1]) },
             { ...update, delayMs: 0 },
             { ...update, delayMs: 1500 },
             { ...update, meta: [['note', random.pick(['null', '"é"', null])]] },
             { ...update, meta: [['traceparent', null]] },
           ]
-        : [...Array(4).fill({ ...update, retry: true }), { ...update, retry: true, json }],
+        : [...Array(4).fill({ ...update, retry: true }), { ...update, retry: true, json, clearsSteps: true }],
     )
     const version = seen === null ? undefined : this.#stage.model.versionOf(seen)
     const condition = {

@@ -82,7 +82,10 @@ export class Signaller {
 
   #retry(job: Job): TransactionChange {
     const json = `"sound ${this.#stage.unique('r')}"`
-    return this.#update(job, { retry: true, ...this.#random.pick([{}, {}, { json }, { meta: this.#newSignals() }]) })
+    return this.#update(job, {
+      retry: true,
+      ...this.#random.pick([{}, {}, { json, clearsSteps: true }, { meta: this.#newSignals() }]),
+    })
   }
 
   #newSignals() {

@@ -141,13 +141,20 @@ export class WorkflowProducer {
   }
 
   #newData(): Partial<UpdateJob> {
-    return { json: workflowJson(this.#stage, this.#random), keepsSteps: this.#random.pick([undefined, true]) }
+    const choices: Partial<UpdateJob>[] = [
+      {},
+      { keepsSteps: true },
+      { keepsSteps: true },
+      { clearsSteps: true },
+      { clearsSteps: true },
+    ]
+    return { json: workflowJson(this.#stage, this.#random), ...this.#random.pick(choices) }
   }
 
   #changeOfChild(child: Job): TransactionChange {
     const { queue, id } = child
     if (this.#random.chance(0.5)) return { op: 'delete-job', queue, id }
-    return this.#update(child, { retry: true, json: `"erratic ${this.#stage.unique('r')}"` })
+    return this.#update(child, { retry: true, clearsSteps: true, json: `"erratic ${this.#stage.unique('r')}"` })
   }
 
   #giveUp(job: Job): TransactionChange {

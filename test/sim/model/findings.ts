@@ -101,6 +101,7 @@ export const sessionSituations = [
   'pause of a step ended',
   'failed step tried again',
   'edit kept steps',
+  'edit refused for saved steps',
   'message came before its wait',
   'message ended its wait',
   'message received',

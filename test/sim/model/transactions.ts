@@ -27,6 +27,7 @@ type Attempt = Pick<JobCondition, 'id' | 'token'> & { readonly queue?: string | 
 const rules: Readonly<Record<string, string>> = {
   'job-finished': 'a result is accepted once',
   'job-passed-on': 'a job has one valid token',
+  'job-has-steps': 'finished steps run again only on request',
   'store-full': 'the byte limit holds',
   'queue-full': 'the limits of a queue hold',
   'unique-in-use': 'two jobs with one unique key never run together',
@@ -191,7 +192,7 @@ function obstacleOf(model: Model, change: TransactionChange, attempts: readonly 
   if (change.op === 'finish') return model.queue(change.queue ?? '').refusalOf(change)
   if (change.op === 'update-job') {
     const isOwn = attempts.some(({ queue, id }) => queue === change.queue && id === change.id)
-    return refusalOfUpdate(model.queue(change.queue), change, isOwn)
+    return refusalOfUpdate(model.queue(change.queue), model.families, change, isOwn)
   }
   if (change.op === 'add' && change.parent !== undefined) {
     const { queue, id, token } = change.parent

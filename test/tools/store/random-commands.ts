@@ -328,7 +328,16 @@ function updateOf(random: Random, store: StoreView): UpdateJob {
       : []),
   ]
   const edit = job !== undefined && hasEnded(job) && random.chance(0.5) ? random.pick(retries) : random.pick(edits)
-  return { op: 'update-job', queue, id, meta: metaOf(random), ...edit, ...maybe(random, places) }
+  const clears = store.version >= since.chosenRestart && !('keepsSteps' in edit) && random.chance(0.7)
+  return {
+    op: 'update-job',
+    queue,
+    id,
+    meta: metaOf(random),
+    ...edit,
+    ...maybe(random, places),
+    ...(clears && { clearsSteps: true }),
+  }
 }
 
 /** Earlier cluster versions ignore these. */

@@ -35,7 +35,12 @@ export function editData(job: ShownJob): Question {
     ),
     async run(fields) {
       const keepsSteps = fields.get('steps') === 'keep'
-      const update = { updateJob: id, queue, ...(isRetried && { retry: true }), ...(keepsSteps && { keepSteps: true }) }
+      const update = {
+        updateJob: id,
+        queue,
+        ...(isRetried && { retry: true }),
+        ...(hasSteps && { keepSteps: keepsSteps }),
+      }
       const change = withTypedJson(update, 'data', String(fields.get('data')))
       const body = `{"if":[${JSON.stringify({ job: id, queue, version })}],"then":[${change}]}`
       if (isRetried) await refuseNewRisks([job])

@@ -78,10 +78,9 @@ export interface ManyJobs<Data, Result> {
   /** Counts the jobs that match. */
   count(options?: JobFilter & ReadOptions): Promise<number>
   /**
-   * Retries the failed jobs that match, and ends the backoffs of jobs and steps. It skips a child whose parent has
-   * ended or has read its failure. A retry does not undo the job that `onFailure` has added, such as a refund.
-   * `withFailureJob` counts such retries, and `retryRisk: false` leaves them out. Sleeps and other waits keep their
-   * times. To run a skipped child, retry its failed parent, or retry the child by its id.
+   * Retries the failed jobs that match, and ends the backoffs of jobs and steps. Other waits keep their times. If a
+   * match is risky, the call rejects with `retry-risk` and changes nothing, unless you give the filter `retryRisk`. It
+   * always skips a child whose parent has ended or has read its failure: retry the parent, or the child by its id.
    */
   retryAll(options?: ChangeJobsOptions): Promise<JobCount>
   /** Cancels the jobs that match and have not ended. It needs a filter. */

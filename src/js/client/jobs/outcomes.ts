@@ -58,6 +58,7 @@ const finalCodes: ReadonlySet<string> = new Set([
   'job-not-waiting',
   'job-running',
   'job-ended',
+  'job-has-steps',
   'unique-in-use',
 ])
 

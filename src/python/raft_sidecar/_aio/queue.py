@@ -250,7 +250,7 @@ class AsyncQueue(Generic[Data, Result]):
         id: Name,
         *,
         data: Data = _UNCHANGED,
-        keep_steps: bool = False,
+        keep_steps: bool | None = None,
         meta: Fields | None = None,
         delete_meta: Sequence[str] | None = None,
         priority: int | None = None,
@@ -259,9 +259,12 @@ class AsyncQueue(Generic[Data, Result]):
         retry: bool = False,
         timeout: Duration = TIMEOUT,
     ) -> None:
-        """Changes what is given. `delay=0` runs the job now. New data clears the steps, except with `keep_steps`."""
+        """Changes what is given. `delay=0` runs the job now.
+
+        New data for a job with saved steps needs `keep_steps`. True keeps them, and False runs them again.
+        """
         fields = {
-            "keep_steps": keep_steps or None,
+            "keep_steps": keep_steps,
             "meta": meta,
             "delete_meta": delete_meta,
             "priority": priority,
@@ -297,7 +300,7 @@ class AsyncQueue(Generic[Data, Result]):
     async def retry_all(self, /, *, timeout: Duration = TIMEOUT, **filters: Any) -> JobCount:
         """Like `retry`, for all jobs that match. The answer has their `count`, and how many were `skipped`.
 
-        A retry does not undo a job that `on_failure` has added. `retry_risk=False` skips failures with such a job.
+        If a match is risky, it raises `retry-risk` and changes nothing, unless you give the filter `retry_risk`.
         """
         return await self._change_all("retry_all", Request("POST", f"{self._jobs}/retry"), filters, timeout)
 

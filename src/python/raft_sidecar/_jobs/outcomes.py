@@ -41,6 +41,7 @@ _FINAL_CODES = frozenset(
         "job-not-waiting",
         "job-running",
         "job-ended",
+        "job-has-steps",
         "unique-in-use",
     )
 )

@@ -28,7 +28,7 @@ export const FilterQuery = Type.Object({
     }),
   ),
   retryRisk: Type.Optional(
-    Type.Enum(['true', 'false'], {
+    Type.Enum(['true', 'false', 'any'], {
       description:
         'Only jobs whose failure may have been compensated or whose work is done, or only the others. Such a job has `hasFailureJob`, `hasChildFailureJob`, `isFailureUsed`, `isWorkDone` or `isChildWorkDone`',
     }),
@@ -101,7 +101,7 @@ export function filterOf(query: FilterQuery, possible: readonly JobState[] = job
     error: error ?? null,
     waitsForMessage: query.waitsForMessage === undefined ? null : query.waitsForMessage === 'true',
     hasFailureJob: query.hasFailureJob === undefined ? null : query.hasFailureJob === 'true',
-    retryRisk: query.retryRisk === undefined ? null : query.retryRisk === 'true',
+    retryRisk: query.retryRisk === undefined || query.retryRisk === 'any' ? null : query.retryRisk === 'true',
     hasFinishedSteps: query.hasFinishedSteps === undefined ? null : query.hasFinishedSteps === 'true',
     held: query.held === undefined ? null : query.held === 'true',
     minPriority,

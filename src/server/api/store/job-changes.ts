@@ -160,8 +160,13 @@ export const UpdateChange = Type.Object(
   {
     updateJob: Id,
     queue: Type.String(),
-    data: Type.Optional(Type.Unknown({ description: 'New data clears the saved steps, and cancels the children' })),
-    keepSteps: yes('With `data`: the saved steps, the waits and the children stay. Not for a done job'),
+    data: Type.Optional(Type.Unknown({ description: 'For a job with saved steps or children, it needs `keepSteps`' })),
+    keepSteps: Type.Optional(
+      Type.Boolean({
+        description:
+          'With `data`. True: the saved steps, the waits and the children stay. False: the job starts over, and its children are cancelled. A done job can only start over',
+      }),
+    ),
     ...patchFields,
     priority: jobFields.priority,
     delay: jobFields.delay,
@@ -344,7 +349,7 @@ export function updateOf(value: unknown, texts: Texts, what: string): UpdateJob 
   const { updateJob, queue, data, priority, retry, unblock, keepState, delay, at } = change
   if (retry && (delay ?? at) !== undefined)
     throw wrong('`retry` takes no `delay` and no `at`: set the time afterwards.')
-  if (change.keepSteps && data === undefined)
+  if (change.keepSteps !== undefined && data === undefined)
     throw wrong('`keepSteps` needs `data`: without new data, the steps stay anyway.')
   const json = data === undefined ? undefined : texts[data as number]
   const meta = patchOf(change, texts)
@@ -359,7 +364,8 @@ export function updateOf(value: unknown, texts: Texts, what: string): UpdateJob 
     retry,
     unblock,
     keepsState: keepState,
-    keepsSteps: change.keepSteps,
+    keepsSteps: change.keepSteps || undefined,
+    clearsSteps: change.keepSteps === false || undefined,
   }
 }
 

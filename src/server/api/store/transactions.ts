@@ -89,6 +89,7 @@ export function addTransactions(route: AddRoute, context: ApiContext): void {
         'job-not-waiting',
         'job-running',
         'job-ended',
+        'job-has-steps',
         'queue-full',
         'meta-too-large',
         'unique-in-use',

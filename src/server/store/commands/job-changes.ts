@@ -187,6 +187,11 @@ export const UpdateJob = object({
   json: optional(jsonText),
   /** The new data leaves its steps, waits and children as they are. */
   keepsSteps: optional(flag),
+  /**
+   * The new data may delete saved steps. Release 0.12 ignores this field and deletes them anyway, so it is right at
+   * every cluster version. That release would reject the whole entry for `keepsSteps: false`.
+   */
+  clearsSteps: optional(flag),
   /** The backoffs of its steps are over now. It goes with `retry`, or with a delay of 0. */
   endsBackoffs: optional(flag),
   meta: optional(MetaPatch),

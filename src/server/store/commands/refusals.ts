@@ -16,6 +16,7 @@ export type RefusalCode =
   | 'job-not-waiting'
   | 'job-running'
   | 'job-ended'
+  | 'job-has-steps'
   | 'queue-full'
   | 'meta-too-large'
   | 'unread-loop'

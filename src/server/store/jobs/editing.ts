@@ -34,19 +34,21 @@ export function holds(queues: Queues, condition: JobCondition): boolean {
 
 /**
  * Adds a done job's original data to the update that retries it, if the queue has kept that data. Call it before the
- * transaction's first change, which could make the queue drop the data.
+ * transaction's first change, which could make the queue drop the data. Such a retry can only mean to start over.
  */
 export function withKeptData(queues: Queues, update: UpdateJob): UpdateJob {
   const jobs = queues.get(update.queue)?.jobs
   const job = jobs?.get(update.id)
-  return job?.state === 'done' && update.json === undefined ? { ...update, json: jobs?.keptData.of(job) } : update
+  if (job?.state !== 'done' || update.json !== undefined) return update
+  return { ...update, json: jobs?.keptData.of(job), clearsSteps: true }
 }
 
 /**
  * Returns why the job's state forbids the update, or null. `isOwn` is true if the job's own running handler sent the
  * update.
  */
-export function refusalOfUpdate(queue: Queue, job: Job, update: UpdateJob, isOwn: boolean): RefusalCode | null {
+export function refusalOfUpdate(queues: Queues, job: Job, update: UpdateJob, isOwn: boolean): RefusalCode | null {
+  const queue = queues.get(update.queue) as Queue
   const { json, priority, retry } = update
   const { state } = job
   if (retry && state !== 'failed' && (state !== 'done' || json === undefined)) return 'job-not-failed'
@@ -56,11 +58,21 @@ export function refusalOfUpdate(queue: Queue, job: Job, update: UpdateJob, isOwn
   if (update.keepsSteps && state === 'done') return 'job-ended'
   // Only its own handler may give a running job new data. Otherwise that handler would save steps for the old data.
   if (json !== undefined && state === 'running' && !isOwn) return 'job-running'
+  const isUnasked = restarts(update) && !update.clearsSteps && !isOwn
+  if (isUnasked && hasSavedSteps(queues, job) && queue.store.version >= since.chosenRestart) return 'job-has-steps'
   const getsDueTime =
     state === 'waiting' ||
     state === 'delayed' ||
     (phaseOf(job) === 'awaiting-signals' && !job.details.awaiting?.forChildren)
   return hasDueTime(update) && !getsDueTime ? 'job-not-waiting' : null
+}
+
+/**
+ * Children count even without a record in the meta, because a job that starts over adds them again. Those of a done job
+ * do not, because they are being detached.
+ */
+function hasSavedSteps({ families }: Queues, { state, details: { meta, family } }: Job): boolean {
+  return (meta !== null && meta.records > 0) || (state !== 'done' && families.countIn(family) > 0)
 }
 
 /** Returns the bytes that this update by itself adds to the store, or a refusal. Used before `since.resultLimits`. */

@@ -121,6 +121,12 @@ export class Families {
     return this.#find(number)?.shelved ?? 0
   }
 
+  /** Number of children that all steps have added. */
+  countIn(family: number | undefined): number {
+    const linksBefore = (family: number) => this.#links.countBefore({ family, step: '', position: 0 })
+    return family === undefined ? 0 : linksBefore(family + 1) - linksBefore(family)
+  }
+
   /** Number of children that the step has added. */
   countAt(family: number | undefined, step: string): number {
     if (family === undefined) return 0
@@ -131,8 +137,7 @@ export class Families {
   /** Whether a link has outlasted its child. */
   hasDeletedChild(number: number | undefined): boolean {
     const entry = this.#find(number)
-    const linksBefore = (family: number) => this.#links.countBefore({ family, step: '', position: 0 })
-    return entry !== undefined && linksBefore(entry.number + 1) - linksBefore(entry.number) > entry.children
+    return entry !== undefined && this.countIn(entry.number) > entry.children
   }
 
   /** Adds a family, or replaces the family with the same number. */

@@ -82,7 +82,7 @@ test('the present `onFailure` decides for a job that failed before cluster versi
   old.finish(old.add('a'), 'failed', { error: 'no' })
   const { ok } = await startStoreApi(t, await snapshotOf(old))
   await ok('PUT /v1/queues/q', { onFailure: { queue: 'dead' } })
-  assert.deepEqual(await ok('POST /v1/jobs/q/retry'), { count: 1, withFailureJob: 1 })
+  assert.deepEqual(await ok('POST /v1/jobs/q/retry?retryRisk=true'), { count: 1, withFailureJob: 1 })
 })
 
 test('a version above the floor is refused only if an up-to-date store lacks it', async () => {

@@ -113,7 +113,7 @@ test('a retry of the parent tries its failed child again, and lets it add the de
 for (const change of [
   { op: 'cancel-job', queue: 'q', id: 'p' },
   { op: 'delete-job', queue: 'q', id: 'p' },
-  { op: 'update-job', queue: 'q', id: 'p', json: '2' },
+  { op: 'update-job', queue: 'q', id: 'p', json: '2', clearsSteps: true },
 ] as const) {
   test(`${change.op} of a parent cancels its 2,500 children over several entries, and none starts meanwhile`, () => {
     const kit = newest('s')

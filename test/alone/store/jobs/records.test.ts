@@ -89,7 +89,10 @@ test('new data clears the steps, and is refused while a handler has the old data
       ['progress', '50'],
     ],
   })
-  assert.equal(codeOf(kit, { op: 'update-job', ...a, json: '2', meta: [['progress', null]], retry: true }), 'accepted')
+  assert.equal(
+    codeOf(kit, { op: 'update-job', ...a, json: '2', meta: [['progress', null]], retry: true, clearsSteps: true }),
+    'accepted',
+  )
   assert.deepEqual([kit.job('a').state, kit.job('a').json, metaOf(kit, 'a')], ['running', '2', { traceparent: '"t"' }])
   kit.finish('a')
   assert.equal(codeOf(kit, { op: 'update-job', ...a, json: '3' }), 'job-ended')

@@ -46,7 +46,7 @@ const events = {
   'restarts-itself': (kit) =>
     kit.transact([{ op: 'update-job', ...w, json: '2' }], [{ op: 'job', ...w, token: kit.job('w').runs.token }]),
   done: (kit) => kit.finish('w'),
-  restarted: (kit) => kit.transact([{ op: 'update-job', ...w, json: '2' }]),
+  restarted: (kit) => kit.transact([{ op: 'update-job', ...w, json: '2', clearsSteps: true }]),
 } satisfies Record<string, (kit: DrivenStore) => unknown>
 
 const unread = [

@@ -187,7 +187,7 @@ test('cluster version 10 knows none of this', () => {
   suspend(kit, any('answer'))
   kit.pass(hourMs)
   assert.equal(send(kit, 'answer'), 'late')
-  kit.transact([{ op: 'update-job', ...w, json: '2' }])
+  kit.transact([{ op: 'update-job', ...w, json: '2', clearsSteps: true }])
   kit.transact([{ op: 'cancel-job', ...w }])
   assert.deepEqual([record(kit, 'any!own'), send(kit, 'paid'), refunds(kit)], [1, 'duplicate', []])
 })

@@ -99,7 +99,7 @@ for (const [when, prepare] of Object.entries({
     const { state, atMs } = kit.job('w')
     assert.deepEqual([send(kit, 'paid', '"first"'), send(kit, 'paid', '"second"')], ['accepted', 'duplicate'])
     assert.deepEqual([kit.job('w').state, kit.job('w').atMs], [state, atMs])
-    if (state !== 'running') update(kit, { json: '2', retry: state === 'failed' || undefined })
+    if (state !== 'running') update(kit, { json: '2', clearsSteps: true, retry: state === 'failed' || undefined })
     kit.work('s', 1)
     suspend(kit, message('paid', hourMs))
     assert.equal(kit.job('w').state, 'running')
@@ -242,7 +242,7 @@ test('new data ends the waits and deletes the records, unless the update keeps t
   kit.finish('w', 'snoozed', { waits: [message('paid', hourMs)], meta })
   update(kit, { json: '2', keepsSteps: true })
   assert.deepEqual([kit.job('w').state, kit.job('w').json, Object.keys(records(kit))], ['delayed', '2', names])
-  update(kit, { json: '3' })
+  update(kit, { json: '3', clearsSteps: true })
   assert.deepEqual([kit.job('w').state, kit.job('w').details.waits, records(kit)], ['running', undefined, { own: {} }])
 })
 

@@ -270,7 +270,13 @@ test('no random transaction takes the store over its limit by more than the over
     () => ({ op: 'delete', key: random.pick(['k', 'l']) }),
     () => add({ ...random.pick([job(), { numbered: true }]), json: json(), meta: meta() }),
     () => add({ ...random.pick([job(), {}]), json: json(), meta: meta(), unique: 'u', replace: random.chance(0.7) }),
-    () => ({ op: 'update-job', ...job(), meta: meta(), json: random.chance(0.3) ? json() : undefined }),
+    () => ({
+      op: 'update-job',
+      ...job(),
+      meta: meta(),
+      json: random.chance(0.3) ? json() : undefined,
+      clearsSteps: true,
+    }),
     () => ({ op: 'send', ...job(), name: 'm', json: json() }),
     () => ({ op: random.pick(['cancel-job', 'delete-job'] as const), ...job() }),
   ]

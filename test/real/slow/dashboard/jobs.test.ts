@@ -374,6 +374,21 @@ test('"Retry" leaves out jobs with an onFailure job, unless the person chooses t
   await until(async () => (await statesOf('refunded')).a === 'waiting')
 })
 
+test('"Retry" of all matches takes the risky jobs and the others, if the person chooses that', { skip }, async (t) => {
+  const queue = client.queue('both-kinds')
+  const worker = queue.work(() => Promise.reject(new Error('no')), { stopOnSignals: false, onError: () => {} })
+  await queue.add(1, { id: 'a', attempts: 1, onFailure: { queue: 'both-kinds-refunds' } })
+  await queue.add(1, { id: 'b', attempts: 1 })
+  await until(async () => (await queue.info()).failed === 2)
+  await worker.stop()
+  const page = await open(t, 'queues/both-kinds/jobs?state=failed')
+  await press(page, 'Retry: all that match…')
+  await page.getByLabel('Also retry 1 job despite this risk').check()
+  await page.getByRole('dialog').getByRole('button', { name: 'Retry', exact: true }).click()
+  await sees(page, 'Retried 2 jobs.')
+  assert.deepEqual(await statesOf('both-kinds'), { a: 'waiting', b: 'waiting' })
+})
+
 test('"Cancel" and "Delete" name the begun work of one job, and count such jobs among many', { skip }, async (t) => {
   const queue = client.queue('dropped')
   await queue.add(1, { id: 'a', meta: { 'step:charge': {}, 'step:reserve': {} } })

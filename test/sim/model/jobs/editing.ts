@@ -13,11 +13,18 @@ import { moveWait, wakeMsOf } from './waits.ts'
 
 /** The retry of a done job is one with new data: the data that the job had, if that is still kept. */
 export function withData({ jobs }: ModelQueue, change: UpdateJob): UpdateJob {
-  return change.retry ? { ...change, json: change.json ?? jobs.get(change.id)?.data } : change
+  return change.retry && change.json === undefined
+    ? { ...change, json: jobs.get(change.id)?.data, clearsSteps: true }
+    : change
 }
 
 /** `isOwn`: the transaction has the token of the job. */
-export function refusalOfUpdate(queue: ModelQueue, change: UpdateJob, isOwn: boolean): string | null {
+export function refusalOfUpdate(
+  queue: ModelQueue,
+  families: ModelFamilies,
+  change: UpdateJob,
+  isOwn: boolean,
+): string | null {
   const { id, json, priority, retry, delayMs, atMs } = change
   const job = queue.jobs.get(id)
   if (job === undefined) return 'job-not-found'
@@ -25,9 +32,14 @@ export function refusalOfUpdate(queue: ModelQueue, change: UpdateJob, isOwn: boo
   if (retry && state !== 'failed' && !(state === 'done' && json !== undefined)) return 'job-not-failed'
   if (retry && !queue.mayRetry(job)) return 'unique-in-use'
   if (change.keepsSteps && state === 'done') return 'job-ended'
-  if (retry) return null
-  if ((state === 'done' || state === 'cancelled') && (json ?? priority) !== undefined) return 'job-ended'
+  if (!retry && (state === 'done' || state === 'cancelled') && (json ?? priority) !== undefined) return 'job-ended'
   if (state === 'running' && json !== undefined && !isOwn) return 'job-running'
+  const hasSteps = Object.keys(job.meta).some(isStep) || (state !== 'done' && families.hasChildren(job))
+  if (hasSteps && restarts(change) && !change.clearsSteps && !isOwn && queue.around.version >= since.chosenRestart) {
+    queue.findings.reached('edit refused for saved steps')
+    return 'job-has-steps'
+  }
+  if (retry) return null
   const hasDueTime = state === 'queued' || (state === 'blocked' && job.awaiting?.forChildren === false)
   return !hasDueTime && (delayMs ?? atMs) !== undefined ? 'job-not-waiting' : null
 }

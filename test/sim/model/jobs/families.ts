@@ -60,6 +60,10 @@ export class ModelFamilies {
     return bytes
   }
 
+  hasChildren(parent: Job): boolean {
+    return (this.#byParent.get(parent)?.children.size ?? 0) > 0
+  }
+
   has(parent: Job): boolean {
     return this.#byParent.has(parent)
   }

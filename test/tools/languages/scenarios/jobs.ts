@@ -101,7 +101,7 @@ export const jobs: Scenarios = {
     await assert.rejects(s.queue('result', { id: 'a' }), { message: /second/ })
     assertHas(await s.queue('retryAll', { filter: { hasFailureJob: false } }), { count: 0 })
     assertHas(await s.queue('retryAll', { filter: { retryRisk: false } }), { count: 0 })
-    assertHas(await s.queue('retryAll', { filter: {} }), { count: 1, withFailureJob: 1 })
+    assertHas(await s.queue('retryAll', { filter: { retryRisk: true } }), { count: 1, withFailureJob: 1 })
     ;(await worker.next()).end('return')
     assert.equal(await s.queue('result', { id: 'a' }), null)
   },

@@ -11,6 +11,7 @@ import { locks } from './locks.ts'
 import { messages } from './messages.ts'
 import { parallel } from './parallel.ts'
 import { refusals } from './refusals.ts'
+import { repeats } from './repeats.ts'
 import { replays } from './replays.ts'
 import { retention } from './retention.ts'
 import { room } from './room.ts'
@@ -34,6 +35,7 @@ export const quick = {
   ...workers,
   ...steps,
   ...replays,
+  ...repeats,
   ...versions,
   ...together,
   ...fallbacks,

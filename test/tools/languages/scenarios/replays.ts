@@ -176,7 +176,7 @@ export const replays: Scenarios = {
     assert.deepEqual(entries, ['path!', ...steps])
   },
 
-  async 'new data repeats the finished steps, unless the update keeps them'(s) {
+  async 'new data keeps or repeats the finished steps, as the update says'(s) {
     const { worker, attempt } = await s.running({ attempts: 1 })
     async function correct(failing: Scope, update: Fields): Promise<Scope> {
       failing.end('fail', { message: 'wrong address' })
@@ -190,7 +190,7 @@ export const replays: Scenarios = {
     await runStep(attempt, 'charge', 1)
     const second = await correct(attempt, { data: 'corrected', keepSteps: true })
     assert.equal(await savedStep(second, 'charge'), 1)
-    await runStep(await correct(second, { data: 'another order' }), 'charge', 2)
+    await runStep(await correct(second, { data: 'another order', keepSteps: false }), 'charge', 2)
   },
 
   async 'a workflow passes to a worker in TypeScript and back, and sees the same past'(s) {

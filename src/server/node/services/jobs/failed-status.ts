@@ -1,6 +1,6 @@
 // Describes failed jobs for the status, so that it never advises retrying a job whose failure was compensated, such as
 // by a refund. The cost does not grow with the jobs, because only the oldest and the newest failures of each queue are
-// read. If that leaves some out, the advised retry has the filter `retryRisk`, which checks every job.
+// read. The advised retry checks every job itself.
 
 import { hasFailureJob } from '../../../store/jobs/failure-mark.ts'
 import { type Job, lastEndOf, type Parent } from '../../../store/jobs/job.ts'

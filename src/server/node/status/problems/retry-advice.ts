@@ -6,19 +6,15 @@ import type { QueueStatus } from '../../contract.ts'
  * Returns advice on how to retry a queue's failed jobs. It never suggests a retry by id, which could rerun a child job
  * whose failure the parent has already handled. Such a retry would not resume a failed parent either.
  */
-export function retryAdvice({ name, failedChildrenOf, failureJobs, safeRetries, safeParentsIn }: QueueStatus): string {
-  const safely = (queue: string) => `\`raft-sidecar retry ${queue} --all --no-retry-risk\``
-  const own = failureJobs === undefined ? `\`raft-sidecar retry ${name} --all\`` : safely(name)
-  const hasFlag = safeParentsIn !== undefined || (safeRetries === undefined && failureJobs !== undefined)
+export function retryAdvice({ name, failedChildrenOf, safeRetries, safeParentsIn }: QueueStatus): string {
+  const retry = (queue: string) => `\`raft-sidecar retry ${queue} --all\``
   const settle = 'Check that such a job is settled before you delete it with `cancel`.'
   return [
-    safeParentsIn !== undefined && `For children, retry their parents: ${safely(safeParentsIn)}.`,
+    safeParentsIn !== undefined && `For children, retry their parents: ${retry(safeParentsIn)}.`,
     safeRetries === undefined &&
-      `To try the ${safeParentsIn === undefined ? 'failed' : 'other'} jobs again, run ${own}.`,
-    hasFlag &&
-      `--no-retry-risk leaves out each job whose failure may have been compensated, such as by a refund. ${settle}`,
+      `To try the ${safeParentsIn === undefined ? 'failed' : 'other'} jobs again, run ${retry(name)}.`,
     safeRetries === 'none' &&
-      !hasFlag &&
+      safeParentsIn === undefined &&
       `No job of ${name} can be retried safely: onFailure or a parent may have compensated its failure, or its unique key is in use. ${settle}`,
     safeRetries === 'unknown' &&
       `The status cannot read this many failures, so it cannot tell whether a job of ${name} is safe to retry. \`raft-sidecar jobs ${name} --state failed --no-retry-risk\` lists those that are.`,

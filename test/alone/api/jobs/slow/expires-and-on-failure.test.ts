@@ -87,7 +87,7 @@ test('a retry counts the jobs with an `onFailure` job, even when that job and th
   await ok('PUT /v1/queues/q', { onFailure: null })
   await ok('DELETE /v1/jobs/dead?state=waiting')
   assert.deepEqual(await ok('DELETE /v1/jobs/dead?state=cancelled'), { count: 1 })
-  assert.deepEqual(await ok('POST /v1/jobs/q/retry'), { count: 2, withFailureJob: 1 })
+  assert.deepEqual(await ok('POST /v1/jobs/q/retry?retryRisk=any'), { count: 2, withFailureJob: 1 })
 })
 
 test('a retry can leave out those jobs, and still takes one that failed before the setting', async (t) => {

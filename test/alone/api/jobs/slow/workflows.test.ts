@@ -171,7 +171,7 @@ test('new data keeps steps and waits only with keepSteps, and messages always', 
   }
   await change({ updateJob: 'w', queue: 'q', data: 2, keepSteps: true })
   assert.deepEqual(await shown(), ['delayed', 2, ['sent!packed', 'step:charge'], 1])
-  await change({ updateJob: 'w', queue: 'q', data: 3 })
+  await change({ updateJob: 'w', queue: 'q', data: 3, keepSteps: false })
   assert.deepEqual(await shown(), ['running', 3, ['sent!packed'], undefined])
 })
 

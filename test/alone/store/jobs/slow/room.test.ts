@@ -174,7 +174,7 @@ test('a lead whose queue is deleted gives way to a family of another queue', () 
 test('the lead stays while it sleeps, is paused or gets new data, until room is no longer short', () => {
   const store = withSleepingLead()
   store.kit.configure({ paused: true })
-  store.kit.transact([{ op: 'update-job', queue: 'q', id: 'lead', json: '2' }])
+  store.kit.transact([{ op: 'update-job', queue: 'q', id: 'lead', json: '2', clearsSteps: true }])
   store.kit.pass(monthMs)
   assert.deepEqual([store.lead, store.save('a'), store.running], ['lead', false, ['a', 'b']])
   store.becomes('full')

@@ -171,7 +171,7 @@ for (const end of ['deletion of the parent', 'new data for the parent', 'deletio
     kit.finish('p', 'failed')
     assert.equal(sizeOf(kit, 'unread'), 0)
     if (end === 'new data for the parent')
-      change(kit, { op: 'update-job', queue: 'q', id: 'p', json: '2', retry: true })
+      change(kit, { op: 'update-job', queue: 'q', id: 'p', json: '2', retry: true, clearsSteps: true })
     else change(kit, { op: 'delete-job', queue: 'q', id: end.endsWith('child') ? child : 'p' })
     assert.equal(sizeOf(kit, 'unread'), 1)
     if (!end.endsWith('child')) assert.deepEqual([statesOf(kit, child), kit.job(child).json], ['cancelled', 'null'])

@@ -158,7 +158,7 @@ test('a done job runs again with its kept data or with new data, and without its
   kit.configure({ keepData: 1 })
   for (const id of ['a', 'b']) kit.finish(kit.add(id), 'done', { json: '"result"', meta: [['step:one', '1']] })
   assert.equal(update(kit, 'a', { retry: true }), 'job-not-failed')
-  assert.equal(update(kit, 'a', { retry: true, json: '"new"' }), 'running')
+  assert.equal(update(kit, 'a', { retry: true, json: '"new"', clearsSteps: true }), 'running')
   // The finish pushes the data of b out.
   const finish = { op: 'finish', id: 'a', token: kit.job('a').runs.token, outcome: 'done' } as const
   kit.transact([finish, { op: 'update-job', queue: 'q', id: 'b', retry: true }])

@@ -6,6 +6,7 @@ import { createServer, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { it, type TestContext } from 'node:test'
 import { until } from '../../../../../scripts/harness/until.ts'
+import { cliExitCodes } from '../../../../../src/cli/exit-codes.ts'
 import { createClient, JobError, type Queue } from '../../../../../src/js/client/client.ts'
 import { runAt } from '../../../../tools/cli/command-line.ts'
 import { useNode } from '../../../../tools/cli/real-node.ts'
@@ -43,15 +44,15 @@ const owingRefund: Handler = async (_, { step }) => {
 }
 const inBackoff: Handler = (_, { step }) => step('pay', () => assert.fail(), { attempts: 2, minBackoff: '1h' })
 
-/** Runs the command in a terminal that refuses, in one that agrees, and in scripts. `output` is that of 0.10. */
-async function assertWarns(create: () => Promise<Queue>, line: string, risk: RegExp, output: RegExp, json: object) {
-  const argsFor = ({ name }: Queue) => line.replaceAll('QUEUE', name).split(' ')
-  const versionIn = async (queue: Queue) => (await queue.get('w'))?.version
-  let queue = await create()
+const argsOf = (line: string, { name }: Queue) => line.replaceAll('QUEUE', name).split(' ')
+const versionIn = async (queue: Queue) => (await queue.get('w'))?.version
+
+/** Runs the command in a terminal that refuses, and in one that agrees. */
+async function assertAsks(queue: Queue, line: string, risk: RegExp) {
   const before = await versionIn(queue)
   for (const agrees of [false, true]) {
     const questions: string[] = []
-    const { exitCode, stderr } = await runAt(url(), argsFor(queue), {
+    const { exitCode, stderr } = await runAt(url(), argsOf(line, queue), {
       async confirm(question) {
         questions.push(question)
         return agrees
@@ -62,14 +63,18 @@ async function assertWarns(create: () => Promise<Queue>, line: string, risk: Reg
     assert.match(stderr, agrees ? /^$/ : /^raft-sidecar: Nothing was changed/)
     assert.deepEqual([exitCode === 0, (await versionIn(queue)) !== before], [agrees, agrees])
   }
+}
 
-  const plain = await run(...argsFor(await create()))
+/** Runs the command in terminals and in scripts. `output` is that of 0.10. */
+async function assertWarns(create: () => Promise<Queue>, line: string, risk: RegExp, output: RegExp, json: object) {
+  await assertAsks(await create(), line, risk)
+  const plain = await run(...argsOf(line, await create()))
   assert.equal(plain.exitCode, 0)
   assert.match(plain.stdout, output)
   assert.match(plain.stderr, /^Warning: .*\n$/)
   assert.match(plain.stderr, risk)
-  queue = await create()
-  const script = await run(...argsFor(queue), '--json')
+  const queue = await create()
+  const script = await run(...argsOf(line, queue), '--json')
   assert.deepEqual([script.exitCode, JSON.parse(script.stdout.replace(queue.name, 'QUEUE'))], [0, json])
   assert.match(JSON.parse(script.stderr).warning, risk)
 }
@@ -101,12 +106,25 @@ it('every deletion of a failed workflow says that its refund may be owed', async
   )
 })
 
-it('`edit --data` warns of the steps that run again, of those that never ran, and of the same id', async (t) => {
-  const create = () => queueWith(t, 'failed', owingRefund)
-  const risk =
-    /may run again: charge, (ship and refund|refund and ship)\. .*never run.*idempotency key.*with a new id.*add --keep-steps/
-  const output = /^Changed the job w of \w+\nWithout --keep-steps, .* run again: charge\n$/
-  await assertWarns(create, 'edit QUEUE w --data 2', risk, output, { queue: 'QUEUE', id: 'w' })
+it('`edit --data` names the steps that run again, and starts the job over after a yes', async (t) => {
+  const queue = await queueWith(t, 'failed', owingRefund)
+  const risk = /may run again: charge, (ship and refund|refund and ship)\. .*never run.*idempotency key.*with a new id/
+  await assertAsks(queue, 'edit QUEUE w --data 2', risk)
+  const job = await queue.get('w')
+  assert.deepEqual([job?.data, job?.meta], [2, undefined])
+})
+
+it('`edit --data` in a script refuses to start a job over, and names the flags', async (t) => {
+  const withSteps = await queueWith(t, 'failed', owingRefund)
+  // Only the node counts the end of a sleep as a saved step.
+  const withSleep = await queueWith(t, 'failed', failForGood)
+  await withSleep.update('w', { meta: { 'step:nap': { until: '2020-01-01T00:00:00.000Z' } } })
+  for (const queue of [withSteps, withSleep]) {
+    const before = await versionIn(queue)
+    const { exitCode, stderr } = await run('edit', queue.name, 'w', '--data', '2', '--json')
+    assert.match(stderr, /"job-has-steps".*Nothing was changed.*add --keep-steps\. .*add --no-keep-steps/)
+    assert.deepEqual([exitCode, await versionIn(queue)], [cliExitCodes.refused, before])
+  }
 })
 
 it('`edit --data -` asks before it reads the terminal to its end', async (t) => {
@@ -134,7 +152,7 @@ it('`cancel` does not delete a job that has failed while the question was open',
   assert.equal((await queue.get('w'))?.state, 'failed')
 })
 
-it('a change that loses no work neither asks nor warns', async (t) => {
+it('a change that loses no work, or has a flag for that, neither asks nor warns', async (t) => {
   const plain = () => queueWith(t, 'failed', failForGood)
   const pausing = () => queueWith(t, 'delayed', () => Promise.reject(new JobError('later', { retryIn: '1h' })))
   const done = () => queueWith(t, 'done', (_, { step }) => step('charge', () => {}))
@@ -150,9 +168,10 @@ it('a change that loses no work neither asks nor warns', async (t) => {
     [done, 'cancel QUEUE --state done'],
     [owing, 'cancel QUEUE --group g'],
     [owing, 'edit QUEUE w --data 2 --keep-steps'],
+    [owing, 'edit QUEUE w --data 2 --no-keep-steps'],
   ] as const) {
     for (const confirm of [null, () => assert.fail(line)]) {
-      const args = line.replaceAll('QUEUE', (await create()).name).split(' ')
+      const args = argsOf(line, await create())
       const { exitCode, stderr } = await runAt(url(), args, { confirm })
       assert.deepEqual([line, exitCode, stderr], [line, 0, ''])
     }

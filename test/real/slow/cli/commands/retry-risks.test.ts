@@ -102,8 +102,18 @@ it('every retry knows the risk of a job whose grandchild has an `onFailure` job'
   assert.deepEqual(await items('retry', 'trees', '--all', '--no-retry-risk'), [{ count: 1 }])
   assert.equal((await trees.get('refunded'))?.state, 'failed')
   const script = await run('retry', 'trees', '--all', '--no-has-failure-job')
-  assert.match(script.stdout, /^1 job of trees will be tried again/)
-  assert.match(script.stderr, /^Warning: For 1 job of trees.*--no-retry-risk/)
+  assert.match(script.stderr, /Nothing was changed. For 1 job of trees.*--no-retry-risk/)
+  await assert.rejects(trees.retryAll(), { code: 'retry-risk' })
+  assert.equal((await trees.get('refunded'))?.state, 'failed')
+})
+
+it('`retry --all` retries the risky jobs and the others after a yes', async (t) => {
+  await work(t, 'mixed', 'failed', failForGood)
+  await ok('queue', 'mixed', '--on-failure', 'refunds')
+  await ok('enqueue', 'mixed', '2')
+  await until(async () => (await items('jobs', 'mixed', '--state', 'failed')).length === 2)
+  const { stdout } = await runAt(cluster().get('n1').apiUrl, ['retry', 'mixed', '--all'], { confirm: async () => true })
+  assert.match(stdout, /^2 jobs of mixed will be tried again. For 1 of them/)
 })
 
 it('deleting a refunded child does not make the retry of its parent safe', async (t) => {

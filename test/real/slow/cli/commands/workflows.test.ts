@@ -99,12 +99,12 @@ it('a failing step is named, and `edit --keep-steps` lets it pass without repeat
   assert.deepEqual([(await reached('parcels', 'done')).result, charges], ['shipped', 1])
 })
 
-it('`edit` without --keep-steps names the steps that run again', async (t) => {
+it('`edit --no-keep-steps` names the steps that run again', async (t) => {
   await work(t, 'again', 'delayed', async (_, { step, sleep }) => {
     await step('charge', () => 1)
     await sleep('rest', '1d')
   })
-  assert.match(await ok('edit', 'again', 'w', '--data', '2'), /steps run again: charge$/m)
+  assert.match(await ok('edit', 'again', 'w', '--data', '2', '--no-keep-steps'), /steps run again: charge$/m)
 })
 
 it('`run-now` says that a wait for a message times out', async (t) => {
@@ -113,7 +113,7 @@ it('`run-now` says that a wait for a message times out', async (t) => {
   assert.equal((await reached('hurried', 'done')).result, 'none')
 })
 
-it('`retry --all` asks a person about jobs with an `onFailure` job, and tells a script the count', async (t) => {
+it('`retry --all` asks a person about jobs with an `onFailure` job, and refuses a script without a flag', async (t) => {
   await ok('queue', 'refunded', '--on-failure', 'refunds')
   await work(t, 'refunded', 'failed', () => {
     throw new JobError('no', { retryIn: 'never' })
@@ -132,11 +132,14 @@ it('`retry --all` asks a person about jobs with an `onFailure` job, and tells a 
     /^0 jobs of refunded.*`raft-sidecar jobs refunded --has-failure-job` lists/,
   )
   assert.deepEqual(questions, [
-    'For 1 job of refunded, onFailure or a parent may have compensated the failure, such as by a refund. A retry does not undo that. To leave out such jobs, add --no-retry-risk. Continue?',
+    'For 1 job of refunded, onFailure or a parent may have compensated the failure, such as by a refund. A retry does not undo that. Continue?',
   ])
   assert.match((await answered(true)).stdout, /For 1 of them, onFailure has added a job/)
   await reached('refunded', 'failed')
-  assert.deepEqual(await items('retry', 'refunded', '--all'), [{ count: 1, withFailureJob: 1 }])
+  const script = await run('retry', 'refunded', '--all', '--json')
+  assert.notEqual(script.exitCode, 0)
+  assert.match(script.stderr, /"retry-risk".*Nothing was changed.*add --no-retry-risk\. .*add --retry-risk/)
+  assert.deepEqual(await items('retry', 'refunded', '--all', '--retry-risk'), [{ count: 1, withFailureJob: 1 }])
 })
 
 it('`run-now --all` asks a person before a wait for a message times out, and tells a script the count', async (t) => {

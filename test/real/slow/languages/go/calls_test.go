@@ -73,6 +73,15 @@ func TestANodeThatLacksARouteGivesTheAdviceToUpgrade(t *testing.T) {
 	equal(t, err.Error(), "Not DELETE. If the node runs an earlier release than this client, upgrade it.")
 }
 
+func TestAnUpdateCannotBothKeepItsStepsAndStartOver(t *testing.T) {
+	client := clientOf(t, rs.Options{}, func(_ *httptest.Server, w http.ResponseWriter, _ *http.Request) {
+		t.Error("The update was sent")
+		w.WriteHeader(400)
+	})
+	err := rs.NewQueue[int, int](client, "queue").Update(ctx, "a", rs.JobUpdate{Data: 1, KeepSteps: true, StartOver: true})
+	is(t, err, rs.ErrInvalidArgument)
+}
+
 func TestAnAddressThatCannotWorkIsRefusedWithoutItsPassword(t *testing.T) {
 	for _, url := range []string{"127.0.0.1", "http://127.0.0.1:1,127.0.0.1", "http://ada:secret@127.0.0.1:1/v1", "unix:"} {
 		err := errorOf(rs.New(rs.Options{URL: url}))

@@ -39,8 +39,8 @@ type args struct {
 	PageSize, Slots, Version, Attempts                   int
 	Priority                                             *int
 	IfMatch                                              *int64
-	Again, Strict                                        *bool
-	Session, IfNoneMatch, Invalid, KeepSteps, Force      bool
+	Again, Strict, KeepSteps                             *bool
+	Session, IfNoneMatch, Invalid, Force                 bool
 	Loose                                                bool
 	Options, Settings                                    options
 	Filter                                               raftsidecar.JobFilter
@@ -106,9 +106,9 @@ func (c condition) convert() raftsidecar.Condition {
 }
 
 type change struct {
-	Set, Delete, AddJob, CancelJob, SendMessage, Queue, ID, Name string
-	Value, Data                                                  any
-	TTL, Delay                                                   duration
+	Set, Delete, AddJob, CancelJob, SendMessage, UpdateJob, Queue, ID, Name string
+	Value, Data                                                             any
+	TTL, Delay                                                              duration
 }
 
 func (c change) convert() raftsidecar.Change {
@@ -120,6 +120,8 @@ func (c change) convert() raftsidecar.Change {
 		return raftsidecar.AddJob{Queue: c.AddJob, Data: c.Data, Options: options}
 	case c.SendMessage != "":
 		return raftsidecar.SendMessage{Queue: c.Queue, ID: c.SendMessage, Name: c.Name, Value: c.Value}
+	case c.UpdateJob != "":
+		return raftsidecar.UpdateJob{Queue: c.Queue, ID: c.UpdateJob, Update: raftsidecar.JobUpdate{Data: c.Data}}
 	case c.CancelJob != "":
 		return raftsidecar.CancelJob{Queue: c.Queue, ID: c.CancelJob}
 	}

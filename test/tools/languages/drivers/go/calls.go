@@ -48,7 +48,10 @@ func call(ctx context.Context, r request) (any, error) {
 	case "runAllNow":
 		return queue.RunAllNow(ctx, a.Filter)
 	case "update":
-		update := raftsidecar.JobUpdate{Data: a.Data, KeepSteps: a.KeepSteps, Priority: a.Priority, Delay: time.Duration(a.Delay)}
+		update := raftsidecar.JobUpdate{Data: a.Data, Priority: a.Priority, Delay: time.Duration(a.Delay)}
+		if a.KeepSteps != nil {
+			update.KeepSteps, update.StartOver = *a.KeepSteps, !*a.KeepSteps
+		}
 		return nil, queue.Update(ctx, a.ID, update)
 	case "send":
 		status, err := queue.Send(ctx, a.ID, a.Name, a.Value)

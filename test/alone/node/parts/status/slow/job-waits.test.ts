@@ -145,10 +145,7 @@ test('the advice for a failed child names the retry of its parent, until that no
   )
   kit.configure({ attempts: 1 })
   kit.finish('secret', 'failed')
-  assert.match(
-    String(problemOf(kit, 'parts').next),
-    /retry their parents.*`raft-sidecar retry q --all --no-retry-risk`/,
-  )
+  assert.match(String(problemOf(kit, 'parts').next), /retry their parents.*`raft-sidecar retry q --all`/)
   assert.doesNotMatch(String(problemOf(kit, 'parts').next), /retry parts/)
   assert.doesNotMatch(said(kit), /retry \w+ ID/)
   assert.deepEqual(problemOf(kit, 'parts').remedies?.at(-1), { action: 'retry-failed', queue: 'q' })
@@ -184,15 +181,15 @@ test('failed children of done or cancelled parents cause no warning, and hide no
   assert.match(said(kit), /parts has 1 failed job, and 50 more whose parent has ended\..*until its parent in q is done/)
 })
 
-test('the advice leaves out the jobs for which onFailure has added a job, also after the setting is removed', () => {
+test('the status advises no retry if onFailure has added a job for each failure, also after the setting is removed', () => {
   const kit = working(1, { attempts: 1, onFailure: { queue: 'refunds' } })
   failChild(kit, 'a')
   kit.finish('a', 'failed')
   kit.configure({ onFailure: null })
   for (const name of ['q', 'parts']) assertNoRetry(kit, name, /No job of \w+ can be retried safely/)
   fail(kit, 'b')
-  assert.match(String(problemOf(kit, 'q').next), /`raft-sidecar retry q --all --no-retry-risk`/)
-  assert.doesNotMatch(String(problemOf(kit, 'q').next), /retry q --all`| ID`/)
+  assert.match(String(problemOf(kit, 'q').next), /`raft-sidecar retry q --all`/)
+  assert.doesNotMatch(String(problemOf(kit, 'q').next), / ID`/)
 })
 
 function fail(kit: DrivenStore, id: string, job: Partial<AddJob> = {}): void {
@@ -212,7 +209,7 @@ test('the status says when it has not read all failures, and then advises only a
 
   const hidden = working(1, { attempts: 1 })
   for (let n = 0; n <= 40; n++) fail(hidden, `a${n}`, n === 20 ? refunded : {})
-  assert.match(String(problemOf(hidden, 'q').next), /`raft-sidecar retry q --all --no-retry-risk`/)
+  assert.match(String(problemOf(hidden, 'q').next), /`raft-sidecar retry q --all`/)
 })
 
 test('the status advises no retry of a job whose unique key is in use', () => {

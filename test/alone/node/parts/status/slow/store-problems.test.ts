@@ -159,7 +159,7 @@ test('each queue with failed jobs gets its own advice, and queues beyond the ten
   )
   const texts = problems.map(sentencesOf)
   assert.match(String(texts[0]), /^The queue q0 has 1 failed job\. To see why.*`raft-sidecar retry q0 --all`\.$/)
-  assert.match(String(texts[1]), /^The queue q1 has 1 failed job\. .*`raft-sidecar retry q1 --all --no-retry-risk`/)
+  assert.match(String(texts[1]), /^The queue q1 has 1 failed job\. .*`raft-sidecar retry q1 --all`/)
   assert.match(String(texts[10]), /^Jobs have also failed in q10, .* more\. To see why/)
   assert.doesNotMatch(String(texts[10]), /retry/)
 })
@@ -428,6 +428,6 @@ test('a full store advises no retry of jobs for which onFailure has added a job'
     const queues = [queue('mails', { bytes: { ...noBytes, failed: 100_000 }, ...failed })]
     return problemsOf({ sizeBytes: 100_000, maxBytes: 100_000, queues })
   }
-  assert.match(advice({ failureJobs: 'possible' }), /^store-full: .*retry mails --all --no-retry-risk`/)
+  assert.match(advice({ failureJobs: 'possible' }), /^store-full: .*retry mails --all`/)
   assert.doesNotMatch(advice({ failureJobs: 'of-children', safeRetries: 'none' }), /raft-sidecar retry/)
 })
