@@ -13,6 +13,12 @@ export const wholeStackBugs: readonly PlantedBug[] = [
         ['server/api/jobs/many-jobs.ts', "return state === 'running'\n", 'return false\n'],
       ]),
       bug(
+        'retry of all jobs takes the risky ones unasked',
+        'server/api/jobs/many-jobs.ts',
+        "takesRisks = query.retryRisk === 'true'",
+        "takesRisks = query.retryRisk !== 'false'",
+      ),
+      bug(
         'retry by filter ignores hasFailureJob',
         'server/api/jobs/job-filter.ts',
         "query.hasFailureJob === undefined ? null : query.hasFailureJob === 'true'",
@@ -26,7 +32,7 @@ export const wholeStackBugs: readonly PlantedBug[] = [
       bug(
         'retry by filter runs a child whose failure was read',
         'server/api/jobs/many-jobs.ts',
-        'conditions: conditionsOnParent(store, job), countsAs',
+        'conditions: isTooRisky(job) ? null : conditionsOnParent(node.store, job), countsAs',
         'countsAs',
       ),
     ],

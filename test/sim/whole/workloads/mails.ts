@@ -49,8 +49,11 @@ export class Mails implements Workload {
       const [run] = operator.random.shuffled([...this.#runs])
       if (run !== undefined) await operator.call('remove', () => mails.remove(run.job.id))
     })
-    const retry = () => mails.retryAll({ hasFailureJob: false })
-    operator.keepDoing(4000, () => operator.call('retryAll', retry, { mayFailEarly: true }))
+    operator.keepDoing(4000, async () => {
+      const isFiltered = operator.random.chance(0.5)
+      const retry = () => mails.retryAll(isFiltered ? { hasFailureJob: false } : {})
+      await operator.call('retryAll', retry, { expects: isFiltered ? [] : ['retry-risk'], mayFailEarly: true })
+    })
   }
 
   async #add(program: Program): Promise<void> {
