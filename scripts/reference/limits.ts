@@ -94,7 +94,10 @@ export function limitsPage(): string {
       ['Members', number(maxMembers)],
       ['Founding members, in `MEMBERS`', number(maxFounders)],
       ['Voters', number(Math.max(...voterLimits))],
-      ['Queues', `${number(limits.queues)}, including those that a schedule, \`onFailure\` or \`onUnread\` names`],
+      [
+        'Queues',
+        `${number(limits.queues)}, including those that a schedule, \`onFailure\` or \`onUnread\` names. \`raft-sidecar.unread\` does not count`,
+      ],
       ['Schedules', number(limits.schedules)],
       ['[Sessions](../concepts.md#session)', number(limits.sessions)],
       ['Holders of locks and their waiters, together', number(limits.claims)],

@@ -561,15 +561,15 @@ export const problemNames = [
    *
    * Then restore with `--paused`, and follow these steps:
    *
-   * 1. Make sure that the queues of your refunds are paused, such as the one that `onUnread` names. The restore has
-   *    paused those that `raft-sidecar resume` lists. Pause the others yourself.
+   * 1. Make sure that the queues of your refunds are paused, such as `raft-sidecar.unread` or the one that
+   *    `onUnread` names. The restore has paused those that `raft-sidecar resume` lists. Pause the others yourself.
    * 2. The workflows that you added after the backup are gone. Add them all again with the same ids, also the finished
    *    ones.
    * 3. Send every lost message again, in the original order, with `raft-sidecar send QUEUE ID NAME VALUE`. Include the
    *    workflows that have finished since the backup. Leave out a message that was `late` the first time.
    * 4. Cancel each workflow that was cancelled since the backup, or has taken a final step, such as shipping or a
    *    refund. For one that is `failed` in the backup, see below.
-   * 5. List the jobs that `onUnread` has added, with `raft-sidecar jobs QUEUE --state waiting --json`. Cancel those for
+   * 5. List the jobs of unread messages, with `raft-sidecar jobs QUEUE --state waiting --json`. Cancel those for
    *    messages that your records show as received or already refunded. Keep the others, because their refunds are
    *    still owed.
    * 6. Check the jobs that your route adds for `late` messages. Cancel those that have run since the backup. Add again
@@ -580,7 +580,7 @@ export const problemNames = [
    * A workflow may be `failed` in the backup, although you have retried it since and it has ended. **Leave it failed,
    * also after you resume its queue.** Cancelling would delete it and free its id, and `retry --all` would run it
    * again. Refund its unread messages yourself, if that is still owed. You may delete it once nothing can add its id
-   * again or send it a message, such as a repeated webhook. Deleting it adds their `onUnread` jobs, so pause that queue
+   * again or send it a message, such as a repeated webhook. Deleting it adds a job for each, so pause their queue
    * first, and cancel those that you have refunded.
    *
    * An open workflow now finds all its messages at once. So it may see a cancellation at an earlier step than before.
@@ -637,6 +637,17 @@ export const problemNames = [
    *   repeats its steps with all their effects.
    */
   'jobs-held',
+  /**
+   * Workflows have ended without reading messages that they had accepted, such as a payment for a cancelled order. Each
+   * [unread message](../workflows/waiting.md#unread-messages) waits as a job in the queue `raft-sidecar.unread`, which
+   * has no worker.
+   *
+   * Read them with `raft-sidecar jobs raft-sidecar.unread --json`. Settle each one, for example by a refund, before you
+   * cancel its job. A worker for that queue can do so automatically.
+   *
+   * To keep the messages without this warning, pause that queue.
+   */
+  'messages-unread',
   /**
    * Jobs have waited in a queue for over a minute. `status` names the cause, at the latest after 75 seconds. The alert
    * `RaftSidecarQueueStuck` also covers [`queue-without-workers`](#queue-without-workers),

@@ -125,16 +125,19 @@ export function sleepRecord(n: number, ms: readonly [startMs: number, endMs: num
 export const messageStatuses = ['accepted', 'duplicate', 'late'] as const
 export type MessageStatus = (typeof messageStatuses)[number]
 
+/** The queue that gets the unread messages of each queue without `onUnread`. */
+export const unreadQueue = 'raft-sidecar.unread'
+
 /**
- * The data of a job that `onUnread` has added for a message that its workflow never received. `queue`, `id` and `name`
- * are those of that workflow's job.
+ * The data of the job that is added for a message that its workflow never received. `queue`, `id` and `name` are those
+ * of that workflow's job. The new job goes to the queue that `onUnread` names, or otherwise to `raft-sidecar.unread`.
  *
- * The `onUnread` job is added in the write that ends the workflow. The message moves to that job, so a retry of the
- * workflow does not receive the message. A failed workflow keeps its messages for a retry. Deleting a failed or open
- * workflow makes them unread, but deleting its whole queue does not. A message that has ended a wait stays unread until
- * the workflow saves a step, or its handler returns, throws or waits again. So the message may be reported although a
- * cancelled handler had just got it. If the job has no saved version yet, the message counts as received if the
- * workflow is cancelled during its first run after the wait.
+ * It is added in the write that ends the workflow. The message moves to that job, so a retry of the workflow does not
+ * receive the message. A failed workflow keeps its messages for a retry. Deleting a failed or open workflow makes them
+ * unread. If you delete its whole queue, they go to `raft-sidecar.unread`. A message that has ended a wait stays unread
+ * until the workflow saves a step, or its handler returns, throws or waits again. So the message may be reported
+ * although a cancelled handler had just got it. If the job has no saved version yet, the message counts as received if
+ * the workflow is cancelled during its first run after the wait.
  *
  * An `onUnread` that leads back to its own queue is refused, also if it does so through `onFailure`.
  */

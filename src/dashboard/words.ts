@@ -3,6 +3,7 @@
 import { durationInWords, shortDuration } from '../common/duration.ts'
 import { type FailureTarget, targetText } from '../common/failure-target.ts'
 import { inflect } from '../common/words.ts'
+import { unreadQueue } from '../common/workflow.ts'
 
 const numbers = new Intl.NumberFormat('en')
 const shortNumbers = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 })
@@ -58,6 +59,7 @@ export function isTarget(setting: string): boolean {
 
 /** What it means that the setting has no value. */
 export function unsetText(setting: string): string {
+  if (setting === 'onUnread') return unreadQueue
   return isTarget(setting) ? 'none' : 'no limit'
 }
 

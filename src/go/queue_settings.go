@@ -21,7 +21,7 @@ type QueueSettings struct {
 	PauseFor time.Duration
 	// Expires cancels each job that has not had its first start this long after it was due.
 	Expires time.Duration
-	// An empty target turns OnFailure or OnUnread off.
+	// An empty target turns OnFailure off, and sends unread messages to the queue raft-sidecar.unread again.
 	OnFailure *FailureTarget
 	OnUnread  *UnreadTarget
 }

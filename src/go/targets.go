@@ -24,6 +24,7 @@ type JobFailure[Data any] struct {
 }
 
 // UnreadTarget names the queue that gets a job for each message that no wait has received. Its data is an UnreadMessage.
+// Without one, these jobs go to the queue raft-sidecar.unread.
 type UnreadTarget FailureTarget
 
 // UnreadMessage is a message whose job has ended without receiving it. Queue, ID and Name are those of that job.

@@ -72,15 +72,14 @@ func TestOrders(t *testing.T) {
 	expect(t, must(orders.Result(ctx, added[1].ID)), "unpaid")
 
 	carts := raftsidecar.NewQueue[string, string](node.Client, "carts")
-	must(carts.Configure(ctx, raftsidecar.QueueSettings{OnUnread: &raftsidecar.UnreadTarget{Queue: "unread"}}))
 	added = must(carts.AddMany(ctx, []string{"book", "pen"}, raftsidecar.JobOptions{}))
 	must(carts.Send(ctx, added[0].ID, "cancel", nil))
 	expect(t, onPayment(ctx, carts, added[0].ID, 990), nil)
 	carts.Start(ctx, raftsidecar.WorkOptions{}, collect)
-	node.Drain("carts")
+	node.Drain()
 	expect(t, must(carts.Result(ctx, added[0].ID)), "cancel")
 	expect(t, must(carts.Result(ctx, added[1].ID)), "unpaid")
-	unread := raftsidecar.NewQueue[raftsidecar.UnreadMessage[int], any](node.Client, "unread")
+	unread := raftsidecar.NewQueue[raftsidecar.UnreadMessage[int], any](node.Client, "raft-sidecar.unread")
 	payment := must(unread.List(ctx, raftsidecar.JobListing{}).All())[0].Data
 	expect(t, fmt.Sprint(payment.ID, payment.Message, payment.Value), added[0].ID+"paid990")
 }

@@ -49,7 +49,7 @@ func onPayment(ctx context.Context, orders raftsidecar.Queue[string, string], or
 }
 
 // collect waits for a payment or a cancellation, and sends a reminder after a day. If the cancellation wins, a payment
-// may stay unread. QueueSettings.OnUnread adds a job for it, as TestOrders shows.
+// may stay unread. It then becomes a job of the queue raft-sidecar.unread, as TestOrders shows.
 func collect(ctx context.Context, job *raftsidecar.Job[string]) (string, error) {
 	names := []string{"paid", "cancel"}
 	message, received, err := raftsidecar.WaitForAny[json.RawMessage](ctx, "first-day", names, 24*time.Hour)

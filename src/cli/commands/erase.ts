@@ -1,6 +1,7 @@
 // `snapshot --erase` begins an erasure, and follows it until it is complete or needs an operator.
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { unreadQueue } from '../../common/workflow.ts'
 import type { Client, Erasure } from '../../js/client/client.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { usageError } from '../failure.ts'
@@ -12,7 +13,8 @@ const patienceMs = { stuck: 5000, working: 10 * 60_000 }
 
 const complete = `Erased: no member's data directory holds what was deleted before this command.
 Earlier backups still hold it, and their log files hold every value that was ever written, however briefly.
-Delete those files and their copies when you may. Take a new backup now, because a restore can no longer go on from an earlier one.`
+Delete those files and their copies when you may. Take a new backup now, because a restore can no longer go on from an earlier one.
+The unread messages of a deleted job are still stored, as jobs of ${unreadQueue} or of the queue that onUnread names.`
 
 export async function* eraseCluster(client: Client, file: string | undefined): AsyncGenerator<Printed> {
   if (file !== undefined) throw usageError('--erase takes no file: erase first, and then take a backup')

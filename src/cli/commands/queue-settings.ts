@@ -22,9 +22,9 @@ export function flagOf(setting: string): string {
 
 export function withSettings(command: Command): Command {
   for (const [name, row] of rows) {
-    const { kind, least, about } = row
+    const { kind, least, about, unset } = row
     const flag = flagOf(publicName(name))
-    const none = kind === 'target' ? '; none turns it off' : '; none means no limit'
+    const none = kind === 'target' && !unset ? '; none turns it off' : `; none means ${unset ?? 'no limit'}`
     const help = `${about[0]?.toLowerCase()}${about.slice(1)}${takesNull(row) ? none : ''}`
     const parse = (text: string) => {
       if (kind === 'target' && text !== 'none') return targetOfText(text)

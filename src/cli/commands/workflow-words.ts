@@ -1,7 +1,7 @@
 // The steps, waits and messages of a job in words.
 
 import { durationInWords, measuredDuration } from '../../common/duration.ts'
-import { prefixes } from '../../common/workflow.ts'
+import { prefixes, unreadQueue } from '../../common/workflow.ts'
 import type { JobResponse } from '../../server/api/jobs/job-response.ts'
 import { toJson } from '../number-text.ts'
 
@@ -88,7 +88,7 @@ export function timelineRows(job: JobResponse): readonly (readonly string[])[] {
       unread ? 'unread' : 'sent',
       sentAt,
       '-',
-      movedToOnUnread ? 'moved to a job of onUnread' : toJson(value),
+      movedToOnUnread ? `moved to a job of onUnread or ${unreadQueue}` : toJson(value),
     ]
   })
   const step = heldStepOf(job)

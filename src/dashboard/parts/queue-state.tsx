@@ -1,6 +1,7 @@
 // The node's judgement of a queue, in a few words.
 
 import { openFailuresOf } from '../../server/status/open-failures.ts'
+import { hasUnreadMessages } from '../../server/status/unread-messages.ts'
 import type { ShownQueue } from '../node/answers.ts'
 import { Badge } from './card.tsx'
 
@@ -39,6 +40,7 @@ function stateOf(queue: ShownQueue): readonly [tone: string, words: string] {
   if (waitReason === 'no-room' || queue.refusedAttempts) return ['warning', waitWords['no-room']]
   if (fullAt) return ['warning', `full: at its ${fullAt}`]
   if (queue.held) return ['warning', 'has held jobs']
+  if (hasUnreadMessages(queue)) return ['warning', 'has unread messages']
   if (queue.childrenStuckIn) return ['warning', `children are stuck in ${queue.childrenStuckIn}`]
   if (hasBlockedGroup) return ['warning', waitWords['group-failing']]
   if (isFailing) return ['warning', 'a job keeps failing']

@@ -35,7 +35,8 @@ const (
 
 // Drain skips delays, backoffs, sleeps and the timeouts of messages, in the order of their times, and lifts rate limits
 // meanwhile. It returns when all jobs have ended, also as failed. If they cannot within 30 s, it fails the test with the
-// cause. With names, it looks only at those queues. Schedules keep real time.
+// cause. With names, it looks only at those queues. Otherwise it looks at all, but at raft-sidecar.unread only while
+// that has a worker. Schedules keep real time.
 func (s *Sidecar) Drain(queues ...string) {
 	s.t.Helper()
 	if err := s.TryDrain(context.Background(), queues...); err != nil {
@@ -125,7 +126,8 @@ func (d *drain) runAll(ctx context.Context) error {
 func (d *drain) openQueues() (open []raftsidecar.QueueInfo, _ error) {
 	all, err := d.client.Queues(context.Background())
 	for _, queue := range all {
-		isNamed := len(d.names) == 0
+		// Unread messages may stay in their default queue, as failed jobs stay in theirs.
+		isNamed := len(d.names) == 0 && (queue.Name != "raft-sidecar.unread" || queue.Workers > 0)
 		for _, name := range d.names {
 			isNamed = isNamed || name == queue.Name
 		}

@@ -1,6 +1,7 @@
 // Runs all jobs to their end, with the public API alone. Whenever no job runs, the next delayed jobs become due. So a
 // debounced job runs once, and a reminder after an hour comes before the expiry after a day.
 
+import { unreadQueue } from '../../common/workflow.ts'
 import type { QueueInfo } from '../client/answers.ts'
 import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
 import { pause } from '../client/calls/waiting.ts'
@@ -10,7 +11,7 @@ import { HeldJobWatch } from './held-jobs.ts'
 import { SkippedTime } from './skipped-time.ts'
 
 export interface DrainOptions {
-  /** Only these queues. By default, all. */
+  /** Only these queues. By default, all, but `raft-sidecar.unread` only while it has a worker. */
   readonly queues?: readonly string[]
   /** With `idle`, it resolves when every job has ended or waits, and skips no time. Default: `ended`. */
   readonly until?: 'ended' | 'idle'
@@ -74,7 +75,7 @@ async function runAll(
     // One answer shows all queues at the same moment, so a job that adds another one cannot slip through.
     const askedMs = nowMs()
     const all = await client.queues()
-    const open = all.filter((queue) => (names?.includes(queue.name) ?? true) && countsOf(queue) !== '')
+    const open = all.filter((queue) => (names?.includes(queue.name) ?? needsDraining(queue)) && countsOf(queue) !== '')
     if (open.length === 0) return
     if (askedMs > beganMs + timeoutMs) throw timeoutError(open, timeoutMs)
     if (until === 'ended' && (await liftRates(client, open, lifted))) continue
@@ -119,6 +120,11 @@ async function runAll(
     }
     if (unserved !== undefined && !isRunning) throw unservedError(unserved)
   }
+}
+
+/** Unread messages may stay in their default queue, as failed jobs stay in theirs. */
+function needsDraining({ name, workers }: QueueInfo): boolean {
+  return name !== unreadQueue || workers > 0
 }
 
 function isServed({ slots, takers = 0, settings }: QueueInfo): boolean {

@@ -33,7 +33,7 @@ export interface TestSidecar {
    * meanwhile. Resolves when all jobs have ended, also as failed. Rejects with DrainError when they cannot. Schedules
    * keep real time. With `until: 'idle'`, it skips nothing, and resolves when every job has ended or waits.
    *
-   * The jobs that `onUnread` adds need a worker too. The order of the times has these exceptions:
+   * The order of the times has these exceptions:
    * - If a handler runs for more than a second, delayed jobs that were added meanwhile may start before it ends.
    * - A date in `at` keeps its place if it has whole minutes, or is `Date.now()` plus a multiple of five minutes.
    *   Another date counts as a delay from the time at which its job was added.

@@ -4,7 +4,7 @@
 // For example, two updates each add 2,000 entries to a job's meta of 97,000. Each fits alone, but 101,000 do not.
 //
 // A draft tracks only what takes memory in the store. Where it is not exact, it counts too much. For example, a job
-// that is cancelled or deleted frees nothing, because `onUnread` may keep its messages.
+// that is cancelled or deleted frees nothing, because its unread messages move to new jobs.
 
 import { since } from '../../common/cluster-version.ts'
 import type { AddJob, FinishJob, SendMessage, UpdateJob } from './commands/job-changes.ts'
@@ -30,7 +30,7 @@ import { outgrowsLimits } from './jobs/job-limits.ts'
 import { metaWith, statusOf } from './jobs/messages.ts'
 import { patched } from './jobs/meta.ts'
 import { holdsId, numberAfter, type Queue } from './jobs/queue.ts'
-import { unreadOf } from './jobs/unread.ts'
+import { unreadOf, unreadTargetOf } from './jobs/unread.ts'
 import { seenByCancel, seenByFinish, seenByPatch } from './jobs/unseen.ts'
 import { suspends, withWaits } from './jobs/waits.ts'
 import { type Finishing, growthOfSuccess, lastingBytesOfSuccess } from './reserve.ts'
@@ -242,10 +242,10 @@ export class TransactionDraft {
 
   /** Drafts the end of a job as done or cancelled. It mirrors `#close` in jobs/life.ts. */
   #close(drafted: Drafted, state: 'done' | 'cancelled', json: string): void {
-    const { queues, now } = this.#tables
+    const { queues, now, version } = this.#tables
     const job = drafted.job as Job
     const last = state === 'cancelled' ? seenByCancel(job) : job.details
-    const moves = queues.get(drafted.queue)?.settings.onUnread
+    const moves = unreadTargetOf(queues.get(drafted.queue), job, version)
     const details = moves ? { ...last, meta: withMoved(last.meta, unreadOf(last)) } : last
     drafted.job = jobWith(job, { state, json, details, runs: { ...job.runs, clusterTimeMs: now.clusterTimeMs } })
     drafted.isClosed = true

@@ -61,6 +61,12 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
     "#close('succeed'",
     "#move('succeed'",
   ),
+  bug(
+    'unread: message is dropped without onUnread',
+    'server/store/jobs/unread.ts',
+    'version >= since.unreadQueue ? defaultTarget : null',
+    'version < 0 ? defaultTarget : null',
+  ),
   bug('unread: winner of waitForAny is also reported', 'server/store/jobs/inbox.ts', 'winners.has(name) || ', ''),
   ...inStoreTest('wait-for-any', 'the message that is earlier in the log wins', [
     bug('messages: first in the list wins', waits, '.sort(order)[0]', '[0]'),

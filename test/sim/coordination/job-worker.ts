@@ -68,7 +68,8 @@ export class JobWorker {
     const finish = { op: 'finish', queue, id, token } as const
     if (this.#cancelled.has(name) && random.chance(0.7))
       return void (await this.#send({ changes: [{ ...finish, outcome: 'released' }] }))
-    const outcome = early ?? (kind === 'sound' || random.chance(0.5) ? this.#success() : this.#failure())
+    const succeeds = early === null && (kind === 'sound' || random.chance(0.5))
+    const outcome = early ?? (succeeds ? this.#success() : this.#varied(this.#failure(), attempt))
     const own = { ...finish, ...outcome }
     const changes = [
       ...(this.#taker?.finishOf(own) ?? [own]),
@@ -109,6 +110,13 @@ export class JobWorker {
       { ...failed, retryInMs: 1200 },
       { ...failed, retryInMs: null },
     ])
+  }
+
+  /** Turns some failures into the outcomes of a fallback and of a refused result. */
+  #varied(outcome: Outcome, { attempt, token }: Event<'job'>): Outcome {
+    if (outcome.outcome !== 'failed' || token % 3 > 0) return outcome
+    if (outcome.retryInMs === null) return { ...outcome, isWorkDone: true }
+    return attempt > 1 ? { outcome: 'snoozed', retryInMs: 0, resetsAttempts: true } : outcome
   }
 
   /** On a small store, most successes bring a long follow-up job, so that they use up the reserve. */

@@ -4,7 +4,7 @@ import type { AddJob, UpdateJob } from '../../../src/server/store/commands/job-c
 import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
 import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import { isOpen, type Job } from '../model/jobs/job.ts'
-import { unreadQueue } from '../model/jobs/unread.ts'
+import { unreadQueue, unreadQueues } from '../model/jobs/unread.ts'
 import type { Model } from '../model/model.ts'
 import type { Random } from '../world/random.ts'
 import { NumberedClient } from './numbered-client.ts'
@@ -39,11 +39,11 @@ export class WorkflowProducer {
     }
   }
 
-  /** Sets `onUnread`, also after the deletion of a queue, and clears its jobs away. */
+  /** Sets `onUnread` on all queues but the first, also after a deletion, and clears the jobs of unread messages away. */
   #commandForUnread(): TableCommand | undefined {
     const { model } = this.#stage
     if (!this.#random.chance(0.3)) return undefined
-    const queue = queueNames.find((name) => model.queue(name).settings.onUnread === null)
+    const queue = queueNames.slice(1).find((name) => model.queue(name).settings.onUnread === null)
     if (queue !== undefined)
       return { op: 'configure', queue, settings: { onUnread: { queue: unreadQueue, name: 'größe' } } }
     return deletionOfUnreadJobs(model)
@@ -175,9 +175,9 @@ export class WorkflowProducer {
 }
 
 export function deletionOfUnreadJobs({ queues }: Model): TableCommand | undefined {
-  const ids = [...(queues.get(unreadQueue)?.jobs.keys() ?? [])]
-  if (ids.length === 0) return undefined
-  return { op: 'transactions', list: ids.map((id) => ({ changes: [{ op: 'delete-job', queue: unreadQueue, id }] })) }
+  const jobs = unreadQueues.flatMap((name) => [...(queues.get(name)?.jobs.values() ?? [])])
+  if (jobs.length === 0) return undefined
+  return { op: 'transactions', list: jobs.map(({ queue, id }) => ({ changes: [{ op: 'delete-job', queue, id }] })) }
 }
 
 export function waitsForMessage(job: Job): boolean {

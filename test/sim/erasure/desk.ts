@@ -7,6 +7,7 @@ import type { TableCommand } from '../../../src/server/store/commands/table-comm
 import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import { storeCommand } from '../coordination/stage.ts'
 import { Requests } from '../instances/requests.ts'
+import { defaultUnreadQueue } from '../model/jobs/unread.ts'
 import type { Site, Watcher } from '../site.ts'
 import type { Random } from '../world/random.ts'
 import { type Erasures, reachable } from './erasures.ts'
@@ -65,6 +66,10 @@ export class Desk implements Watcher {
       this.#insist(command({ op: 'delete', key: this.#name })),
       jobs.length > 0 && this.#insist(storeCommand(ofJobs)),
     ])
+    // A message outlasts its job, so the manual says to delete it too.
+    const unread = invariants.model.queue(defaultUnreadQueue).where(({ json }) => JSON.parse(json).queue === queue)
+    const list = unread.map((job) => ({ changes: [{ op: 'delete-job', queue: job.queue, id: job.id } as const] }))
+    if (list.length > 0) await this.#insist(storeCommand({ op: 'transactions', list }))
     this.#erasures.deleted(marks, invariants.commitIndex)
   }
 

@@ -14,7 +14,7 @@ import { ModelFamilies } from './jobs/families.ts'
 import type { Job } from './jobs/job.ts'
 import { ModelQueue } from './jobs/queue.ts'
 import { ModelRoom } from './jobs/room.ts'
-import { reportUnread, unreadQueue } from './jobs/unread.ts'
+import { reportUnread, unreadQueues } from './jobs/unread.ts'
 import { ModelLocks } from './locks.ts'
 import { ModelSchedules } from './schedules.ts'
 import { transact } from './transactions.ts'
@@ -118,7 +118,7 @@ export class Model {
   }
 
   reportUnread(job: Job): void {
-    reportUnread(this, job, this.#store.queues.get(unreadQueue))
+    reportUnread(this, job, (name) => this.#store.queues.get(name))
   }
 
   /** Call it before each entry. */
@@ -278,7 +278,9 @@ export class Model {
     const occasion = { families, room, versionOf, isSweep: this.#isSweep, isCrowded: this.#isCrowded }
     for (const [name, queue] of this.queues) followEnds(queue, store.queues.get(name), occasion)
     // A doomed job is cancelled in place of its start, which may report a message.
-    const queues = [...this.queues].sort(([a], [b]) => Number(a === unreadQueue) - Number(b === unreadQueue))
+    const queues = [...this.queues].sort(
+      ([a], [b]) => Number(unreadQueues.includes(a)) - Number(unreadQueues.includes(b)),
+    )
     room.beforeStarts(store)
     const suspected = queues.flatMap(([name, queue]) => followStarts(queue, store.queues.get(name), occasion))
     for (const session of suspected) {

@@ -2,7 +2,8 @@
 // seconds around midnight, and the clocks jump over the rest.
 
 import assert from 'node:assert/strict'
-import { newestVersion } from '../../../src/common/cluster-version.ts'
+import { newestVersion, since } from '../../../src/common/cluster-version.ts'
+import { unreadQueue } from '../../../src/common/workflow.ts'
 import { signed } from '../../../src/server/store/audit/signature.ts'
 import { storeCommand } from '../coordination/stage.ts'
 import type { Member } from '../member.ts'
@@ -118,6 +119,7 @@ export class Year {
     visit.send({ op: 'schedule', name: queue, timing, missed: 'skip', job: { queue }, json: '1' })
     if (day > 1) visit.send({ op: 'unschedule', name: `import-${day - 1}` })
     assert.deepEqual([visit.work(queue), visit.work('mails')], [1, 1])
+    assert.equal(visit.work(unreadQueue), Number(node.store.version >= since.unreadQueue), 'the note is unread')
     this.#expectDailyJobs(visit, 1)
     const payload = Buffer.from(JSON.stringify({ op: 'set', key: 'a', value: day }))
     const command = { kind: 'json', key: `order-${day}`, payload } as const

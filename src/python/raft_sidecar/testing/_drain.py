@@ -61,9 +61,7 @@ async def _run_all(
         await asyncio.sleep(_POLL)
         asked = monotonic()
         # One answer shows all queues at the same moment, so a job that adds another one cannot slip through.
-        left = [
-            queue for queue in await client.queues() if (names is None or queue.name in names) and _counts_of(queue)
-        ]
+        left = [queue for queue in await client.queues() if _needs_draining(queue, names) and _counts_of(queue)]
         if not left:
             return
         if asked > end:
@@ -113,6 +111,13 @@ async def _run_all(
             )
         if unserved is not None and not is_running:
             raise _unserved_error(unserved)
+
+
+def _needs_draining(queue: Answer, names: Sequence[str] | None) -> bool:
+    """Unread messages may stay in their default queue, as failed jobs stay in theirs."""
+    if names is not None:
+        return queue.name in names
+    return bool(queue.name != "raft-sidecar.unread" or queue.workers)
 
 
 def _is_served(queue: Answer) -> bool:

@@ -36,7 +36,8 @@ class AsyncTestSidecar:
         """Skips delays, backoffs, sleeps and the timeouts of messages, in the order of their times.
 
         It returns when all jobs have ended, also as failed, and raises DrainError when they cannot. It lifts rate
-        limits meanwhile. Schedules keep real time.
+        limits meanwhile. Schedules keep real time. Without `queues`, it drains `raft-sidecar.unread` only while that
+        queue has a worker.
 
         With `until="idle"`, it skips nothing, and returns when every job has ended or waits.
         """

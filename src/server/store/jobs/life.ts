@@ -17,7 +17,7 @@ import { hasSignals, withoutFailures } from './meta.ts'
 import { placed } from './places.ts'
 import type { QueueNames } from './queue-names.ts'
 import { withShelved } from './shelving.ts'
-import { canRead, unreadOf } from './unread.ts'
+import { canRead, unreadOf, unreadTargetOf } from './unread.ts'
 import { seenByCancel } from './unseen.ts'
 import { withEndedWaits } from './waits.ts'
 
@@ -399,7 +399,8 @@ export class Life {
     const { details = job.details } = changes
     if (!this.#mayHaveUnreadMessages(details)) return this.#move(transition, job, changes)
     const unread = unreadOf(details)
-    const meta = this.#queue.settings.onUnread === null ? details.meta : withMoved(details.meta, unread)
+    const target = unreadTargetOf(this.#queue, job, this.#store.version)
+    const meta = target === null ? details.meta : withMoved(details.meta, unread)
     const closed = this.#move(transition, job, { ...changes, details: { ...details, meta } })
     this.#queues.reportUnread(this.#queue.name, closed, unread)
     return closed

@@ -2,14 +2,26 @@
 // refuses a job that a schedule, `onFailure` or `onUnread` adds. So the queue of such a job counts as soon as a setting
 // names it. A snapshot does not hold the counts, because they are rebuilt from the queues, jobs and schedules.
 
+import { since } from '../../../common/cluster-version.ts'
+import { unreadQueue } from '../../../common/workflow.ts'
 import { limits } from '../commands/limits.ts'
 import type { Job } from './job.ts'
 
 export class QueueNames {
   readonly #uses = new Map<string, number>()
+  readonly #store: { readonly version: number }
+
+  constructor(store: { readonly version: number }) {
+    this.#store = store
+  }
 
   get size(): number {
-    return this.#uses.size
+    return this.#uses.size - Number(this.#uses.has(unreadQueue) && this.isFree(unreadQueue))
+  }
+
+  /** Whether the name does not count. The default queue of unread messages may be needed at any time. */
+  isFree(name: string): boolean {
+    return name === unreadQueue && this.#store.version >= since.unreadQueue
   }
 
   /** Counts the uses of a queue name. `sign` is 1 for a new use, and -1 when that use ends. */
@@ -30,12 +42,12 @@ export class QueueNames {
   }
 
   hasRoomFor(name: string): boolean {
-    return this.#uses.size < limits.queues || this.#uses.has(name)
+    return this.#uses.has(name) || this.size < limits.queues || this.isFree(name)
   }
 
   hasRoomForAll(names: readonly (string | undefined)[]): boolean {
     if (this.#uses.size + names.length <= limits.queues) return true
-    const { size } = new Set(names.filter((name) => name !== undefined && !this.#uses.has(name)))
-    return size === 0 || this.#uses.size + size <= limits.queues
+    const { size } = new Set(names.filter((name) => name !== undefined && !this.#uses.has(name) && !this.isFree(name)))
+    return size === 0 || this.size + size <= limits.queues
   }
 }

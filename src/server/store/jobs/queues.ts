@@ -2,7 +2,7 @@
 
 import { since } from '../../../common/cluster-version.ts'
 import { compareTexts } from '../../../common/ordered.ts'
-import type { MessageStatus } from '../../../common/workflow.ts'
+import { type MessageStatus, unreadQueue } from '../../../common/workflow.ts'
 import type { FinishJob } from '../commands/job-changes.ts'
 import { bytesPerItem, limits } from '../commands/limits.ts'
 import type { RefusalCode } from '../commands/refusals.ts'
@@ -20,7 +20,7 @@ import { Queue } from './queue.ts'
 import { QueueNames } from './queue-names.ts'
 import { Room } from './room.ts'
 import { followParent } from './shelving.ts'
-import { unreadJobOf } from './unread.ts'
+import { unreadJobOf, unreadTargetOf } from './unread.ts'
 
 type Found = { readonly queue: Queue; readonly job: Job } | RefusalCode
 
@@ -53,7 +53,7 @@ export class Queues implements Shared {
   sequence = 0
   readonly memory = new Size()
   readonly families = new Families(this.memory)
-  readonly names = new QueueNames()
+  readonly names: QueueNames
   readonly room: Room
   /** While this is a list, it receives every change of a job and every publication. It is not replicated. */
   jobChanges: (JobChange | Publication)[] | null = null
@@ -70,6 +70,7 @@ export class Queues implements Shared {
 
   constructor(store: StoreState) {
     this.#store = store
+    this.names = new QueueNames(store)
     this.room = new Room(store, this)
   }
 
@@ -84,7 +85,12 @@ export class Queues implements Shared {
 
   /** The number of queues that do not exist but count against the limit, because a schedule or setting names them. */
   get onlyNamed(): number {
-    return this.names.size - this.#byName.size
+    return this.names.size - this.counted
+  }
+
+  /** The number of existing queues that count against the limit. */
+  get counted(): number {
+    return this.#byName.size - Number(this.#byName.has(unreadQueue) && this.names.isFree(unreadQueue))
   }
 
   hasRoomFor(name: string): boolean {
@@ -179,10 +185,9 @@ export class Queues implements Shared {
     if (transition === 'fail') addFailureJob(this.#store, this.get(queue) as Queue, next as Job)
   }
 
-  /** Tells the observer of the messages that an ended job never read, and adds an `onUnread` job for each if set. */
+  /** Tells the observer of the messages that an ended job never read, and adds a job for each. */
   reportUnread(queue: string, job: Job, messages: readonly KeptMessage[]): void {
-    const { settings, jobs } = this.get(queue) as Queue
-    const target = jobs.isDeleted(job) ? null : settings.onUnread
+    const target = unreadTargetOf(this.get(queue), job, this.#store.version)
     for (const message of messages) {
       this.observer?.sent(queue, 'unread', this.#store.now.timestampMs)
       if (target !== null) this.#store.addJob(unreadJobOf(target, { queue, job }, message))

@@ -17,6 +17,8 @@
 // parents are refused. The oldest becomes the lead, and adds its children. If refused parents hold all slots, one of
 // them gives way to these children. When the lead is done, its room is free, and the next parent follows.
 
+import { since } from '../../../common/cluster-version.ts'
+import { unreadQueue } from '../../../common/workflow.ts'
 import { isIndex } from '../../json/json.ts'
 import { isPlainName, name } from '../commands/fields.ts'
 import { object, optional, type ValueOf } from '../shape.ts'
@@ -113,10 +115,19 @@ export class Room {
     return this.#queues.get(onFailure.queue)?.jobs.byState.waiting.first !== undefined
   }
 
-  /** The same for `onUnread`, which is never part of a circle. */
-  waitsForUnreadJobs({ settings: { onUnread } }: Pick<OpenQueue, 'settings'>): boolean {
-    if (onUnread === null || !this.#store.isBeyondReserve) return false
-    return this.#queues.get(onUnread.queue)?.jobs.byState.waiting.first !== undefined
+  /**
+   * The same for `onUnread`, which is never part of a circle. The default queue may have no worker, and a few old
+   * messages there must not keep a backlog from draining. So it holds back only a queue whose oldest waiting job has
+   * messages, and only when its own jobs are larger than the whole reserve.
+   */
+  waitsForUnreadJobs({ name, jobs, settings: { onUnread } }: Pick<OpenQueue, 'name' | 'jobs' | 'settings'>): boolean {
+    const { isBeyondReserve, maxBytes, version } = this.#store
+    if (!isBeyondReserve) return false
+    if (onUnread !== null) return this.#queues.get(onUnread.queue)?.jobs.byState.waiting.first !== undefined
+    if (version < since.unreadQueue || name === unreadQueue) return false
+    const unreadBytes = this.#queues.get(unreadQueue)?.jobs.bytesByState.waiting ?? 0
+    const messages = jobs.byState.waiting.first?.details.meta?.messages ?? 0
+    return messages > 0 && unreadBytes > (roomLevels.reserve - 1) * maxBytes
   }
 
   /** Queues whose `onFailure` settings form a circle would wait for each other. A very long chain counts as one. */

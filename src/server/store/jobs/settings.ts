@@ -5,6 +5,7 @@
 import { since } from '../../../common/cluster-version.ts'
 import type { FailureTarget } from '../../../common/failure-target.ts'
 import { largestOf } from '../../../common/lists.ts'
+import { unreadQueue } from '../../../common/workflow.ts'
 
 const hourMs = 60 * 60 * 1000
 const usualMaxResults = 100_000
@@ -23,6 +24,8 @@ export interface Setting {
   /** The least value of a count or a duration, if it is not 1 for a count and 0 for a duration. */
   readonly least?: number
   readonly about: string
+  /** The queue that a `target` means while it is null. Without it, null turns the setting off. */
+  readonly unset?: string
   /** The cluster version that has brought it, if that is later than queues. */
   readonly since?: number
 }
@@ -112,6 +115,7 @@ export const queueSettings = {
     kind: 'target',
     initial: null,
     about: 'The queue that gets a job for each message that a job has not read by its end',
+    unset: unreadQueue,
     since: since.unreadMessages,
   },
 } as const satisfies Readonly<Record<string, Setting>>

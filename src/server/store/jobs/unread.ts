@@ -1,15 +1,32 @@
 // Unread messages, and `onUnread`. A message is unread when its job is done, cancelled or deleted, and no wait has
-// received it. With `onUnread`, the message's value moves to a new job in the same log entry. So a retry of the old job
-// cannot use or report the message again, such as a payment that is being refunded. The value only moves, so no limit
-// refuses the new job.
+// received it. The message's value moves to a new job in the same log entry. So a retry of the old job cannot use or
+// report the message again, such as a payment that is being refunded. The value only moves, so no limit refuses the new
+// job. That job has no messages of its own, so the default queue can also take the unread messages of its own jobs.
 
+import { since } from '../../../common/cluster-version.ts'
 import type { FailureTarget } from '../../../common/failure-target.ts'
-import { isoTextOf, type UnreadMessage } from '../../../common/workflow.ts'
+import { isoTextOf, type UnreadMessage, unreadQueue } from '../../../common/workflow.ts'
 import type { Added } from './added.ts'
 import { hasMoved, type KeptMessage, unreceivedOf } from './inbox.ts'
 import { type Details, isOpenOrShelved, type Job } from './job.ts'
 import { isLarge, type Meta } from './meta.ts'
 import type { SomeQueueSettings } from './settings.ts'
+
+const defaultTarget: FailureTarget = { queue: unreadQueue }
+
+interface SourceQueue {
+  readonly settings: { readonly onUnread: FailureTarget | null }
+  readonly jobs: { isDeleted(job: Job): boolean }
+}
+
+/**
+ * Returns where the job's unread messages go. Null only before `since.unreadQueue`. The settings of a deleted queue are
+ * gone, and those of a new queue with its name are not meant for the deleted jobs.
+ */
+export function unreadTargetOf(queue: SourceQueue | undefined, job: Job, version: number): FailureTarget | null {
+  const own = queue?.jobs.isDeleted(job) ? null : queue?.settings.onUnread
+  return own ?? (version >= since.unreadQueue ? defaultTarget : null)
+}
 
 /** Whether the job may still receive its messages. A failed or shelved job may, after a retry. */
 export function canRead(job: Job): boolean {

@@ -138,8 +138,10 @@ test('a job that starts over neither receives a reported message, nor reports a 
   assert.deepEqual([send(kit, 'paid'), send(kit, 'cancel')], ['duplicate, unread', 'duplicate'])
 })
 
-test('without onUnread, an unread message stays for a retry of its job', () => {
-  const kit = running()
+test('without onUnread, cluster version 14 leaves an unread message for a retry of its job', () => {
+  const kit = new DrivenStore('s')
+  kit.run({ op: 'version', version: since.unreadQueue - 1 })
+  running(kit)
   kit.configure({ onUnread: null })
   send(kit, 'paid')
   kit.finish('w')

@@ -157,6 +157,24 @@ describe('drain', { concurrency: true }, () => {
     assert.deepEqual([(await queue.get('a'))?.result, unread], [['timeout', 'timeout', 'cancel'], ['paid']])
   })
 
+  test('leaves unread messages in their default queue, until that queue has a worker', async () => {
+    await using own = await startSidecar()
+    const [orders, unread] = [own.client.queue('orders'), own.client.queue('raft-sidecar.unread')]
+    await orders.add(null, { id: 'a' })
+    await orders.send('a', 'paid', 990)
+    await orders.remove('a')
+    await own.drain()
+    await assert.rejects(own.drain({ queues: [unread.name] }), { code: 'no-workers' })
+    const attempts: number[] = []
+    const failOnce = ({ attempt }: { attempt: number }) => {
+      if (attempts.push(attempt) === 1) throw new JobError('not yet', { retryIn: '1d' })
+    }
+    unread.work(failOnce, { onError() {} })
+    await until(() => attempts.length > 0)
+    await own.drain()
+    assert.deepEqual(attempts, [1, 2])
+  })
+
   test('lets no wait time out before an earlier job has sent its message', async () => {
     const orders = await working(
       'orders',

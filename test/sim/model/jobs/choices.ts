@@ -11,7 +11,7 @@ import { hourMs, type ModelQueue } from './queue.ts'
 import { isMessage } from './records.ts'
 import type { ModelRoom } from './room.ts'
 import { checkOrder, checkWorker, isReady, settleTakes, start } from './starts.ts'
-import { onceRule, unreadQueue } from './unread.ts'
+import { onceRule, unreadQueues } from './unread.ts'
 
 export interface Occasion {
   readonly families: ModelFamilies
@@ -114,7 +114,7 @@ export function followStarts(
   for (const job of queue.jobs.values()) compare(queue, job, stored as StoredQueue, occasion)
   if ((stored?.jobs.size ?? 0) !== queue.jobs.size)
     queue.findings.violated(
-      queue.name === unreadQueue ? onceRule : 'a deleted job is gone',
+      unreadQueues.includes(queue.name) ? onceRule : 'a deleted job is gone',
       `${queue.name} has ${stored?.jobs.size} jobs, not ${queue.jobs.size}`,
     )
   if ((stored?.workers.takers ?? 0) !== queue.takes.takers)
@@ -203,6 +203,7 @@ function compare(queue: ModelQueue, job: Job, { jobs }: StoredQueue, { isCrowded
   const isSame = job.state === (state === 'waiting' || state === 'delayed' ? 'queued' : state) && job.json === json
   const hasSameRest = job.attempts === runs.attempts && job.priority === priority && job.name === details.name
   queue.demand(isSame && hasSameRest, 'jobs follow their commands', job)
+  queue.demand(job.isWorkDone === details.isWorkDone, 'done work is known until its retry', job)
   if (state === 'delayed') queue.demand(job.dueMs <= atMs && atMs <= job.latestDueMs, 'a job is due at its time', job)
   compareRecords(queue, job, seen)
   const data = state === 'done' ? jobs.keptData.of(seen) : undefined

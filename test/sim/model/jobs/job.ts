@@ -122,6 +122,8 @@ export interface Job extends Extras {
   ahead?: readonly string[] | undefined
   /** One of its failures has added a job. */
   hasFailureJob?: true
+  /** It is failed, because only its result was refused. */
+  isWorkDone?: true | undefined
   /** Its parent may still read it. */
   isPinned: boolean
   /** The step that has failed it, or whose children have. */

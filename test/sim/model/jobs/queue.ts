@@ -281,7 +281,7 @@ export class ModelQueue {
     const { failedStep, undoneSteps = [] } = job
     const steps = failedStep === undefined ? [] : [failedStep, ...undoneSteps]
     this.around.families.keepOutcome(job)
-    Object.assign(job, { place, attempts: 0, failedStep: undefined })
+    Object.assign(job, { place, attempts: 0, failedStep: undefined, isWorkDone: undefined })
     this.findings.reached('job retried by hand')
     const { version, families, now } = this.around
     families.continue(job)
@@ -431,7 +431,15 @@ export class ModelQueue {
     const asked: Pause | null = retryInMs === null ? null : [retryInMs ?? 0, retryInMs ?? 0]
     const ordinary = outcome === 'failed' && retryInMs === undefined ? this.backoffOf(job) : asked
     const pause: Pause | null = outcome === 'lost' ? [0, this.backoffOf(job)[1]] : ordinary
-    this.endAttempt(job, outcome, job.failedStep === undefined ? pause : null, finish)
+    if (finish.isWorkDone && around.version >= since.workDone) {
+      job.isWorkDone = true
+      this.findings.reached('job failed after its work was done')
+    }
+    this.endAttempt(job, outcome, job.failedStep === undefined && !job.isWorkDone ? pause : null, finish)
+    if (finish.resetsAttempts && around.version >= since.resetAttempts) {
+      if (job.attempts > 0) this.findings.reached('snooze gave attempts back')
+      job.attempts = 0
+    }
     job.meta = patched(job.meta, meta)
     if (outcome !== 'done') return
     around.families.release(job)

@@ -173,6 +173,7 @@ export class ModelRoom {
   mayChangeOrder(queue: ModelQueue, starting: readonly Job[]): boolean {
     if (!this.mayBeShort) return false
     if ((queue.settings.onFailure ?? queue.settings.onUnread) !== null) return true
+    if (queue.around.version >= since.unreadQueue && queue.open.some(({ fates }) => fates !== undefined)) return true
     const hasEvicted = queue.places.some(({ run }) => run.isEvicted)
     return hasEvicted || [...starting, ...queue.open].some((job) => job.isPinned || job.hasStarted)
   }

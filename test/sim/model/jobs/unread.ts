@@ -1,6 +1,7 @@
 // Each accepted message is received by a wait, or reported as unread, once. The store tells that from its records. The
 // model remembers what has happened to each message instead.
 
+import { since } from '../../../../src/common/cluster-version.ts'
 import type { MetaPatch } from '../../../../src/server/store/commands/job-changes.ts'
 import type { Queue as StoredQueue } from '../../../../src/server/store/jobs/queue.ts'
 import type { Model } from '../model.ts'
@@ -9,6 +10,9 @@ import { bytesOf, type Fate, type Job } from './job.ts'
 
 /** The only target of `onUnread`. It has no worker, so the order of its jobs does not matter. */
 export const unreadQueue = 'refunds'
+/** The queue for the messages of a queue that has no `onUnread`, or is deleted. It has no worker either. */
+export const defaultUnreadQueue = 'raft-sidecar.unread'
+export const unreadQueues: readonly string[] = [unreadQueue, defaultUnreadQueue]
 export const onceRule = 'each accepted message is received or reported, once'
 
 /** The names of the messages that a wait can receive, in the order of the log. */
@@ -35,11 +39,12 @@ export function savesStep(patch: MetaPatch = []): boolean {
 }
 
 /** Call it when the job becomes done or cancelled, or is deleted before that. The store chooses the new ids. */
-export function reportUnread(model: Model, job: Job, stored: StoredQueue | undefined): void {
+export function reportUnread(model: Model, job: Job, storedOf: (name: string) => StoredQueue | undefined): void {
   const from = model.queue(job.queue)
-  const target = from.settings.onUnread
-  if (target === null || from.isDeleted) return
-  const queue = model.queue(unreadQueue)
+  const own = from.isDeleted ? null : from.settings.onUnread
+  if (own === null && model.version < since.unreadQueue) return
+  const queue = model.queue(own?.queue ?? defaultUnreadQueue)
+  const stored = storedOf(queue.name)
   for (const [message, fate] of Object.entries(job.fates ?? {})) {
     if (fate !== 'kept' && fate !== 'handed') continue
     const { sentMs, value } = JSON.parse(job.meta[`sent!${message}`] as string)
@@ -49,10 +54,11 @@ export function reportUnread(model: Model, job: Job, stored: StoredQueue | undef
     from.demand(found !== undefined, onceRule, job)
     if (found === undefined) return
     model.findings.reached('unread message added a job')
+    if (own === null) model.findings.reached('unread message went to the default queue')
     if (fate === 'handed') model.findings.reached('message reported after its wait')
     job.fates = { ...job.fates, [message]: 'reported' }
     job.meta = { ...job.meta, [`sent!${message}`]: JSON.stringify({ sentMs, movedToOnUnread: true }) }
-    add(queue, model.families, { queue: unreadQueue, name: target.name, json }, found.id)
+    add(queue, model.families, { queue: queue.name, name: own?.name, json }, found.id)
     const added = Object.assign(queue.jobs.get(found.id) as Job, { seen: found })
     model.room.noteChoice(bytesOf(added, model))
   }

@@ -62,6 +62,18 @@ export const choices: Scenarios = {
     assertHas(await s.queue('send', paid), { status: 'duplicate', unread: true })
   },
 
+  async 'without any setting, an unread message waits in the queue raft-sidecar.unread'(s) {
+    const paid = { id: 'a', name: 'paid', value: 990 }
+    const { attempt } = await s.running()
+    assertHas(await s.queue('send', paid), { status: 'accepted' })
+    attempt.end('return')
+    await s.jobWhen('a', 'done')
+    // Other scenarios share that queue.
+    const jobs = await s.queue('list', { queue: 'raft-sidecar.unread', filter: { search: `"${s.name}"` } })
+    assertHas(jobs, [{ state: 'waiting', data: { queue: s.name, id: 'a', message: 'paid', value: 990 } }])
+    assertHas(await s.queue('send', paid), { status: 'duplicate', unread: true })
+  },
+
   async 'making all jobs due counts the waits for messages, or leaves them out'(s) {
     const { attempt } = await s.running()
     await suspend(attempt, 'waitForAny', answer)

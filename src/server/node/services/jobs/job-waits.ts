@@ -1,6 +1,7 @@
 // Why the jobs of a queue wait, and whether that needs a person. Only the first jobs are read, so the cost does not
 // grow with the jobs or the groups.
 
+import { unreadQueue } from '../../../../common/workflow.ts'
 import { isSuspect, type Job, lastEndOf } from '../../../store/jobs/job.ts'
 import type { Queue } from '../../../store/jobs/queue.ts'
 import type { StoreView } from '../../../store/store.ts'
@@ -38,7 +39,9 @@ export function waitIn(queue: Queue, sessions: StoreView['sessions'], unixMs: nu
 }
 
 /** The wait of every waiting job, if it does not end without a person or a worker that returns. */
-export function waitForWorkers({ workers, settings }: Queue): WaitCause | null {
+export function waitForWorkers({ name, workers, settings }: Queue): WaitCause | null {
+  // The default queue of unread messages needs no worker, so it has a problem of its own.
+  if (name === unreadQueue && workers.slots + workers.takers === 0) return planned('no-workers')
   if (settings.paused) return { reason: 'paused', isStuck: true }
   if (workers.slots + workers.takers === 0) return { reason: 'no-workers', isStuck: true }
   return workers.next === undefined && !workers.isAnyHeard ? { reason: 'workers-silent', isStuck: true } : null

@@ -4,6 +4,7 @@
 
 import { largestOf } from '../../../../common/lists.ts'
 import { openFailuresOf } from '../../../status/open-failures.ts'
+import { hasUnreadMessages } from '../../../status/unread-messages.ts'
 import { limits } from '../../../store/commands/limits.ts'
 import { jobOverheadBytes } from '../../../store/jobs/job.ts'
 import type { Queue } from '../../../store/jobs/queue.ts'
@@ -57,6 +58,7 @@ function rankOf(queue: QueueStatus): number {
   const { isStuck, hasBlockedGroup, isFailing, fullAt, childrenStuckIn, waiting, running, blocked } = queue
   if (isStuck || queue.refusedAttempts !== undefined || queue.held !== undefined) return 0
   if (hasBlockedGroup || isFailing || openFailuresOf(queue) > 0 || fullAt !== null || childrenStuckIn !== null) return 1
+  if (hasUnreadMessages(queue)) return 1
   return waiting + running + blocked > 0 ? 2 : 3
 }
 

@@ -107,8 +107,9 @@ export class Scheduler implements Duty {
     const takesRoom = (queue: string) => {
       if (sizeBytes + bytes >= maxStoreBytes) return false
       if (queues.get(queue)?.hasRoomFor(addedTo(queue).jobs + 1, addedTo(queue).bytes + 1) === false) return false
-      if (queues.get(queue) === undefined && queues.all().length + newQueues.size < limits.queues) newQueues.add(queue)
-      return queues.get(queue) !== undefined || newQueues.has(queue)
+      if (queues.get(queue) !== undefined || queues.names.isFree(queue)) return true
+      if (queues.counted + newQueues.size < limits.queues) newQueues.add(queue)
+      return newQueues.has(queue)
     }
     for (const { schedule, dueMs } of due) {
       const queue = schedule.job?.queue

@@ -2,6 +2,7 @@
 // numbers that the node has anyway. The disk, the heap and the size of the store are checked elsewhere.
 
 import { type MachineUsage, machineLimits } from '../../../../common/machine-limits.ts'
+import { unreadQueue } from '../../../../common/workflow.ts'
 import { limits } from '../../../store/commands/limits.ts'
 import type { NodeStatus } from '../../contract.ts'
 import { maxMembers } from '../../members/member-changes.ts'
@@ -43,7 +44,10 @@ export const watchedLimits: readonly Limit[] = [
     unit: 'queues',
     remedy:
       'Empty queues count too, and so do those that only a schedule, `onFailure` or `onUnread` names. Find unused ones with `raft-sidecar queues`, and stop their workers and schedules. `raft-sidecar delete-queue` deletes one with its jobs and kept ids.',
-    read: ({ store }) => ({ used: store.queues.length + (store.namedQueues ?? 0), max: limits.queues }),
+    read: ({ store: { queues, namedQueues = 0 } }) => ({
+      used: queues.filter(({ name }) => name !== unreadQueue).length + namedQueues,
+      max: limits.queues,
+    }),
   },
   {
     name: 'schedules',

@@ -2,7 +2,9 @@
 // jobs. None fails a check of /readyz: every node has the same queues, so all nodes would be taken out of service
 // together.
 
+import { unreadQueue } from '../../../../common/workflow.ts'
 import { openFailuresOf } from '../../../status/open-failures.ts'
+import { hasUnreadMessages } from '../../../status/unread-messages.ts'
 import { stopWithinMs } from '../../../store/jobs/stopping.ts'
 import type { QueueStatus } from '../../contract.ts'
 import { stuckAfterMs } from '../../services/jobs/job-waits.ts'
@@ -129,7 +131,7 @@ const whenStuck: Readonly<Record<StuckReason, Describe>> = {
       'queue-behind',
       name,
       'the store has used up its reserve, and the jobs that its onFailure or onUnread has added still wait',
-      `Start workers for those jobs: \`raft-sidecar queue ${name}\` names their queue. Or raise MAX_STORE_BYTES on every member.`,
+      `Start workers for those jobs: \`raft-sidecar queue ${name}\` names their queue. Without onUnread, it is ${unreadQueue}. Or raise MAX_STORE_BYTES on every member.`,
     ),
 }
 
@@ -149,6 +151,7 @@ export function queueProblems(queues: readonly QueueStatus[], isAfterRestore: bo
   return [
     ...stuck,
     ...oneProblem(queues, ({ held }) => held !== undefined, heldJobs),
+    ...oneProblem(queues, hasUnreadMessages, unreadMessages),
     ...oneProblem(queues, ({ fullAt }) => fullAt !== null, fullQueue),
     ...oneProblem(queues, ({ hasBlockedGroup }) => hasBlockedGroup, withParents(blockedGroup)),
     ...failureProblems(queues, failed),
@@ -236,6 +239,15 @@ function heldJobs({ name, held }: QueueStatus): FoundProblem {
     : [`is held ${fault}`, 'Deploy a corrected handler.']
   const next = `${remedy} Held jobs then continue within 30 seconds. To list them with their reasons, run \`raft-sidecar jobs ${name} --held\`.`
   return warning('jobs-held', `${which} ${cause}.`, next)
+}
+
+/** Warns about unread messages. It names no command that takes or deletes them all, because one may be a payment. */
+function unreadMessages({ name, waiting }: QueueStatus): FoundProblem {
+  return warning(
+    'messages-unread',
+    `The queue ${name} keeps ${plural(waiting, 'message')} that a workflow has accepted and never read, such as a payment for a cancelled order.`,
+    `To read them, run \`raft-sidecar jobs ${name} --json\`. Settle each one before you cancel its job, or write a worker for that queue. To keep them without this warning, run \`raft-sidecar queue ${name} --pause\`.`,
+  )
 }
 
 /** Builds the warning that a job of this queue keeps failing, and is still being retried. */

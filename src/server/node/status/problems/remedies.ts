@@ -20,6 +20,7 @@ export function remediesOf(problem: ProblemName, status: QueueStatus): readonly 
     return [show('failed'), { action: 'retry-failed', queue: retried }]
   }
   if (problem === 'jobs-held') return [{ ...show('delayed'), held: true }]
+  if (problem === 'messages-unread') return [show('waiting')]
   if (problem === 'jobs-failing' || problem === 'group-blocked') return [show('delayed')]
   if (problem !== 'queue-behind') return []
   if (waitReason === 'concurrency' || waitReason === 'group-concurrency') return [show('running'), settings]

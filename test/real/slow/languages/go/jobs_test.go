@@ -356,6 +356,26 @@ func TestJobs(t *testing.T) {
 		equal(t, []any{must(queue.Get(ctx, added[0].ID)).Result, must(queue.Get(ctx, added[1].ID)).State}, []any{990, rs.Delayed})
 	})
 
+	t.Run("Drain leaves unread messages in their default queue, until that queue has a worker", func(t *testing.T) {
+		t.Parallel()
+		own := sidecartest.Start(t)
+		orders, unread := rs.NewQueue[int, int](own.Client, "orders"), rs.NewQueue[any, int](own.Client, "raft-sidecar.unread")
+		id := must(orders.Add(ctx, 1, rs.JobOptions{})).ID
+		must(orders.Send(ctx, id, "paid", 990))
+		must(orders.Remove(ctx, id))
+		is(t, own.TryDrain(ctx), nil)
+		started := make(chan bool, 1)
+		unread.Start(ctx, rs.WorkOptions{}, func(ctx context.Context, _ *rs.Job[any]) (int, error) {
+			select {
+			case started <- true:
+			default:
+			}
+			return 0, rs.Snooze(ctx, time.Hour)
+		})
+		<-started
+		is(t, own.TryDrain(ctx), sidecartest.ErrEndless)
+	})
+
 	run("Drain names why jobs cannot end", func(t *testing.T, queue rs.Queue[int, int]) {
 		must(queue.Add(ctx, 1, rs.JobOptions{}))
 		short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)

@@ -353,6 +353,27 @@ test('a job that is given back for a newer worker is a problem only when that go
   assert.match(said(kit), /^null jobs-held: .*higher version/)
 })
 
+test('unread messages have their own warning, which ends with a worker, a pause or their jobs', () => {
+  const queue = 'raft-sidecar.unread'
+  const ends: readonly ((kit: DrivenStore) => unknown)[] = [
+    (kit) => kit.run({ op: 'work', queue, session: 's', slots: 1 }),
+    (kit) => kit.run({ op: 'configure', queue, settings: { paused: true } }),
+    (kit) => kit.run({ op: 'remove-jobs', queue, state: 'waiting', count: 1 }),
+  ]
+  for (const end of ends) {
+    const kit = working(1)
+    kit.transact([{ op: 'send', queue: 'q', id: kit.add('secret'), name: 'paid', json: '"secret"' }])
+    kit.finish('secret')
+    kit.pass(hourMs)
+    assert.match(said(kit), /^no-workers messages-unread: The queue raft-sidecar\.unread keeps 1 message that/)
+    assert.doesNotMatch(said(kit), /queue-without-workers|raft-sidecar (work|cancel|delete)/)
+    assert.deepEqual(problemOf(kit, queue).remedies, [{ action: 'show-jobs', queue, state: 'waiting' }])
+    assert.doesNotMatch(storeMetrics(storeOf(kit)), /reason="no-workers"/)
+    end(kit)
+    assert.match(said(kit), /^(null|no-workers)$/)
+  }
+})
+
 test('one status reads a bounded amount of meta, and the next one continues', () => {
   const kit = newest('s')
   for (const queue of ['a', 'b', 'c']) {
