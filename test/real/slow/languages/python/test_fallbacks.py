@@ -299,3 +299,30 @@ class FallbacksInTasks(Fallbacks, Case):
                 await asyncio.to_thread(wait)
 
         asyncio.run(main())
+
+
+class OldNode(Case):
+    """These run against a node of release 0.12, which refuses `resetAttempts` and `workDone`."""
+
+    def ended(self, handle, attempts):
+        self.queue.add(id="a", attempts=attempts, min_backoff=0)
+        with self.queue.start(handle):
+            return until(lambda: (job := self.queue.get("a")).state in ("done", "failed") and job)
+
+    def pay(self, job):
+        try:
+            return job.step("card", lambda: 1 / 0)
+        except Exception:
+            return job.step("invoice", str, "sent")
+
+    def test_the_fallback_runs_without_new_attempts(self):
+        job = self.ended(self.pay, attempts=2)
+        self.assertEqual((job.result, job.attempts), ("sent", 2))
+
+    def test_a_job_with_one_attempt_fails_because_the_node_does_not_call_that_the_last(self):
+        self.assertRegex(self.ended(self.pay, attempts=1).error, "give the step `attempts`")
+
+    def test_a_result_that_cannot_be_stored_fails_the_job_at_once(self):
+        job = self.ended(lambda job: job.step("ship", set), attempts=3)
+        self.assertEqual((job.state, job.attempts), ("failed", 1))
+        self.assertIn("has succeeded", job.error)

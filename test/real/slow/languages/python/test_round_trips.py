@@ -106,6 +106,8 @@ class RoundTrips(Case):
                 id = typed.add(attempts=2, min_backoff="1ms").id
                 self.assertRaisesRegex(Exception, "cents would arrive", typed.result, id, timeout=120)
             self.assertEqual(typed.get(id).attempts, 1)
+        # The work behind the two results has been done.
+        self.assertEqual(typed.count(state="failed", retry_risk=True), 2)
 
     def test_the_data_of_a_child_that_would_change_holds_its_parent(self):
         other = self.raft.queue(f"{self.name}-2", data=Price)
