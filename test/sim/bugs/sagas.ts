@@ -44,10 +44,6 @@ export const sagaBugs = inWholeStack(
       directed: `${overlapTests}: a branch that wakes up while the catch is open holds the job`,
     },
     {
-      ...bug('saga: a refund without a record is forgotten', overlaps, 'if (call.isPause)\n', 'if (false)\n'),
-      directed: `${overlapTests}: a branch does not ship after a refund that has left no record`,
-    },
-    {
       ...bug('saga: a sibling blocks the retry', together, 'for (const step of undoable) scope.undoable.add(step)', ''),
       directed: 'test/real/slow/client/jobs/workflow/together.test.ts: one retry runs all failed steps again',
     },

@@ -104,7 +104,8 @@ export interface JobContext {
    *
    * The result must be JSON without a Map or a Set, and fit into MAX_COMMAND_BYTES. Otherwise the job fails at once,
    * and a retry counts as risky. All steps share the limits of the job's `meta`. A run ends only when all its steps
-   * have returned, so put timeouts inside the work. The work cannot call `sleep`, `waitFor`, `waitForAny` or `children`.
+   * have returned, so put timeouts inside the work. The work cannot call `sleep`, `waitFor`, `waitForAny` or
+   * `children`.
    */
   readonly step: <Value>(
     name: string,

@@ -19,7 +19,10 @@ import type { Branch } from './branch.ts'
 /** The failure of a call while other calls were open. It concerns only the calls within its branch. */
 interface Failure {
   readonly branch: Branch
-  /** Whether the catch may have had an effect, in this run or in an earlier one. */
+  /**
+   * Whether a call of the catch has begun, in this run or in an earlier one. A step that a crash has interrupted leaves
+   * no record. But the store then ends no wait, so the rest cannot wake up before that step has run again.
+   */
   hasCatchBegun: boolean
 }
 
@@ -60,10 +63,6 @@ export class Overlaps {
   ended(call: OpenCall): void {
     this.#open.delete(call)
     if (this.#failures.length === 0) return
-    // A step that a crash has interrupted leaves no record. So the catch may have begun while the rest was asleep.
-    if (call.isPause)
-      for (const failure of this.#failures)
-        if (isRestOf(failure, call) && !this.#hasBusyRest(failure)) failure.hasCatchBegun = true
     this.#setCause(call.follows)
     // The rest gets this turn to make its next call.
     if (this.#blocked.size > 0) afterTurn(() => this.#unblock())
@@ -108,10 +107,6 @@ export class Overlaps {
     }
   }
 
-  #hasBusyRest(failure: Failure): boolean {
-    return this.#open.values().some((call) => !call.isPause && isRestOf(failure, call))
-  }
-
   /**
    * After a timer or a query, a call may belong to the catch or to the rest. It waits like the catch. If the catch is
    * open already, the call counts as a rest that comes too late.
@@ -134,11 +129,8 @@ export class Overlaps {
   }
 }
 
-function isRestOf(failure: Failure, call: OpenCall): boolean {
-  return call.branch.isWithin(failure.branch) && !call.follows.has(failure)
-}
-
 /** The failures that have the first call in their catch, and the second call in their rest. */
 function failuresBetween(ofCatch: OpenCall, ofRest: OpenCall): Failure[] {
-  return [...ofCatch.follows].filter((failure) => ofCatch.branch.isWithin(failure.branch) && isRestOf(failure, ofRest))
+  const concernsBoth = ({ branch }: Failure) => ofCatch.branch.isWithin(branch) && ofRest.branch.isWithin(branch)
+  return [...ofCatch.follows.difference(ofRest.follows)].filter(concernsBoth)
 }

@@ -27,7 +27,7 @@ const shared = globalThis as { [key]?: Filter }
 /** How long errors stay hidden after parallel calls. An abandoned branch rejects only after its `finally` blocks. */
 const branchCleanupMs = 1000
 
-/** The errors that end one attempt. They are hidden from `unhandledRejection` until its handler and steps have ended. */
+/** The errors that end one attempt. They are hidden from `unhandledRejection` until the attempt's code has ended. */
 export class HiddenErrors {
   hasParallelCalls = false
   /** For each error, the function that stops hiding it. Null after `close`. */

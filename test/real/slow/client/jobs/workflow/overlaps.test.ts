@@ -125,31 +125,28 @@ test('a branch that wakes up while the catch is open holds the job', async (t) =
 })
 
 test('a branch does not ship after a refund that has left no record', async (t) => {
-  const { queue, add, wake } = start(t)
+  const { queue, add, reaches } = start(t)
   const { effects, callsOf } = shop()
-  let isFirstRun = true
+  const twice = { attempts: 2, minBackoff: 0 }
+  const checked = deferred()
+  let packings = 0
   queue.work(async (_, context) => {
     const { act, step, waitFor } = callsOf(context)
-    const check = step('check', failing('stolen card'), { attempts: 2, minBackoff: '1h' })
-    const refund = () => {
-      effects.push('refund')
-      if (!isFirstRun) return
-      isFirstRun = false
-      throw new Error('the answer is lost')
-    }
-    await Promise.all([check, waitFor('paid', day).then(() => act('ship'))]).catch(() => step('refund', refund))
+    // The backoffs let the wait begin. The packing ends after the check, so in a replay the refund waits for it again.
+    const check = step('check', failing('stolen card'), twice)
+    const pack = step('pack', () => (packings++ === 0 ? failing('busy')() : checked.promise), twice)
+    const refund = () => assert(effects.push('refund') > 1, 'the answer is lost')
+    await Promise.all([check, pack, waitFor('paid', day).then(() => act('ship'))]).catch(() => {
+      checked.resolve()
+      return step('refund', refund)
+    })
   })
   await add({ minBackoff: '1h' })
-  await wake()
   await until('the failed refund', async () => (await queue.get('a'))?.error)
   await queue.send('a', 'paid')
   await queue.update('a', { delay: 0 })
-  await until('the end or a hold', async () => {
-    const job = await queue.get('a')
-    if (job?.state === 'delayed' && !job.held) await queue.update('a', { delay: 0 }).catch(() => {})
-    return job?.held || job?.state === 'done'
-  })
-  assert.equal(effects.includes('ship'), false)
+  await reaches('done')
+  assert.deepEqual(effects, ['refund', 'refund'])
 })
 
 test('a branch whose fallback has ended lets the other branch continue', async (t) => {
