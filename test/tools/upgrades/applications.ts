@@ -7,7 +7,7 @@ export interface Source {
   readonly text: string
 }
 
-const javascript = (text: string): Source => ({
+export const javascript = (text: string): Source => ({
   language: 'javascript',
   text: `
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'

@@ -77,9 +77,12 @@ export class Site {
   }
 
   /** Restarts only what changes, the node first. It does not wait until that works. */
-  async deploy({ nodes, library, source, settings }: Deployment): Promise<void> {
+  async deploy(
+    { nodes, library, source, settings }: Deployment,
+    machines: readonly Machine[] = this.machines,
+  ): Promise<void> {
     const urlOf = ({ port }: Machine) => `http://127.0.0.1:${port}`
-    for (const machine of this.machines) {
+    for (const machine of machines) {
       const { node, port, ordersFile, started } = machine
       node.env = { ...machine.usualSettings, ...settings(urlOf(machine), urlOf(this.machines[0])) }
       const { APP_SECRET } = node.env
