@@ -76,16 +76,6 @@ func (a *attempt) hasPassed(failed *scope, branches []*scope) bool {
 	return false
 }
 
-// notePassed marks the unsaved errors of a branch for which hasPassed holds. They are saved without a number, because a
-// new number would hide from later runs that the job has continued. The caller holds the steps' mutex.
-func (a *attempt) notePassed(failed *scope) {
-	for _, one := range a.steps.caught {
-		if one.owner == failed {
-			one.isPassed, one.isFinal = true, true
-		}
-	}
-}
-
 // entryAhead is a saved record or an open wait whose call this run has not made yet. number is its sequence number.
 type entryAhead struct {
 	number int64

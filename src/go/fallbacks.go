@@ -26,8 +26,6 @@ type caughtError struct {
 	isFinal bool
 	// isCancelled says that the application has cancelled the step, so the cause lies elsewhere.
 	isCancelled bool
-	// isPassed says that the job has continued after this error's Together. See earlier_together.go.
-	isPassed bool
 }
 
 // runStop says why a new call after an unsaved error has stopped the run.
@@ -190,11 +188,7 @@ func (a *attempt) outcomeThatSaves(stop *runStop) *outcome {
 			continue
 		}
 		saved := one.record
-		if one.isPassed {
-			saved.Joins = false
-		} else {
-			saved.N = a.takeNumber()
-		}
+		saved.N = a.takeNumber()
 		whole[failurePrefix+one.step] = saved
 		saved.Error = &errorRecord{Name: saved.Error.Name, Message: cut(saved.Error.Message, shortErrorBytes), Code: saved.Error.Code}
 		short[failurePrefix+one.step] = saved

@@ -81,6 +81,10 @@ type JobInfo[Data, Result any] struct {
 	// IsFailureUsed says that the job is a failed child whose parent has ended or has read the failure. A retry does
 	// not undo what the parent has done since.
 	IsFailureUsed bool `json:"isFailureUsed,omitempty"`
+	// IsWorkDone says that the job has failed because its result, or that of a step, was refused. A retry repeats the
+	// work. IsChildWorkDone says the same of a failed descendant.
+	IsWorkDone      bool `json:"isWorkDone,omitempty"`
+	IsChildWorkDone bool `json:"isChildWorkDone,omitempty"`
 	// Error says why the last failed attempt has failed.
 	Error string `json:"error"`
 	// FailedStep names the step that caused Error.

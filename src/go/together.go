@@ -161,11 +161,7 @@ func (c *stepCall) interruptIfUnsaved(inner *scope, err error, branches []*scope
 	if allowsWait(err) || inner.waiting != nil || *interruption != nil {
 		return
 	}
-	if !inner.mayNotRepeat(err) {
-		return
-	}
-	if a.hasPassed(inner, branches) {
-		a.notePassed(inner)
+	if !inner.mayNotRepeat(err) || a.hasPassed(inner, branches) {
 		return
 	}
 	if *interruption = err; c.work == nil {
