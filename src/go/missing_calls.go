@@ -29,6 +29,8 @@ var kindsOfRecords = map[string]string{successPrefix: "step", failurePrefix: "st
 type missingCalls struct {
 	// sure maps each call that this run must still repeat to the id of the branch that made it.
 	sure map[callKey]string
+	// unmarked has those calls of `sure` that lack the mark. See findUnmarked.
+	unmarked map[callKey]bool
 	// forked has the calls that earlier runs made in the application's own goroutines. Once this run repeats any of
 	// these calls, none of them counts as missing.
 	forked map[callKey]string
@@ -86,6 +88,55 @@ func (a *attempt) findMissingCalls() {
 			m.sure[callKey{"wait", name}] = a.pin.Branches[name]
 		}
 	}
+	a.findUnmarked()
+	m.releaseIfNone()
+}
+
+// findUnmarked protects a job that release 0.12 has led past an unsaved error, and whose failed step could now succeed
+// too. That release marked no call after such an error as sure. Nested steps lack the mark as well. So if any step lacks
+// it, this run must repeat the calls that cannot be nested.
+func (a *attempt) findUnmarked() {
+	m, hasUnmarkedStep := &a.steps.missing, false
+	var calls []callKey
+	for entry := range a.job.Meta {
+		for _, prefix := range []string{successPrefix, failurePrefix, triesPrefix, childListPrefix, waitEndPrefix, anyEndPrefix} {
+			if !strings.HasPrefix(entry, prefix) {
+				continue
+			}
+			name, saved, kind := entry[len(prefix):], a.recordOf("", entry), kindsOfRecords[prefix]
+			switch {
+			case saved.Sure || saved.Forked || a.job.Meta[passedPrefix+name] != nil:
+			case kind == "" || saved.Until != "":
+				calls = append(calls, callKey{"wait", name})
+			case prefix == triesPrefix || prefix == childListPrefix:
+				hasUnmarkedStep, calls = true, append(calls, callKey{kind, name})
+			default:
+				hasUnmarkedStep = true
+			}
+		}
+	}
+	if !hasUnmarkedStep || a.pin.Raced {
+		return
+	}
+	for _, open := range a.openWaits {
+		if (open.Kind == WaitSleep || open.Kind == WaitMessage) && a.job.Meta[passedPrefix+open.Name] == nil {
+			calls = append(calls, callKey{"wait", open.Name})
+		}
+	}
+	m.unmarked = map[callKey]bool{}
+	for _, key := range calls {
+		if _, isKnown := m.sure[key]; !isKnown {
+			m.sure[key], m.unmarked[key] = "", true
+		}
+	}
+}
+
+// dropUnmarked stops waiting for the calls that lack the mark, because goroutines may explain why they lack it.
+func (m *missingCalls) dropUnmarked() {
+	for key := range m.unmarked {
+		delete(m.sure, key)
+	}
+	m.unmarked = nil
 	m.releaseIfNone()
 }
 
@@ -129,13 +180,13 @@ func (m *missingCalls) belongToActiveBranches() bool {
 	if len(m.active) == 0 || m.active[""] {
 		return false
 	}
-	for _, id := range m.sure {
+	for key, id := range m.sure {
 		// If the call's branch is not running, check its enclosing branch, which may still reach the Together that
 		// starts it.
 		for !m.active[id] && strings.Contains(id, "/") {
 			id = id[:strings.LastIndex(id, "/")]
 		}
-		if !m.active[id] && !m.isDoubtful {
+		if !m.active[id] && !m.isDoubtful && !m.unmarked[key] {
 			return false
 		}
 	}

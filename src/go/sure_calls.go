@@ -143,6 +143,7 @@ func (p *runPath) noteRace() { p.hasRaced, p.mayDiffer = true, true }
 // them. Call it where the order of goroutines begins to matter, because release 0.7 marked even the later calls as
 // repeated.
 func (a *attempt) doubtMarks() {
+	a.steps.missing.dropUnmarked()
 	if a.steps.missing.isDoubtful {
 		a.stopComparing()
 	}

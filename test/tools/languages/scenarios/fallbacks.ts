@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import type { Scope } from '../protocol.ts'
 import { assertHas, type Scenarios } from '../scene.ts'
-import { failStep, hour, runStep, savedStep, suspended } from './steps.ts'
+import { assertHeld, failStep, hour, runStep, savedStep, suspended } from './steps.ts'
 import { failing, inBranches } from './together.ts'
 
 /** The card is declined, and the invoice does not begin. The run ends, although its handler returns. */
@@ -94,6 +94,14 @@ export const fallbacks: Scenarios = {
     await runStep(second, 'ship', 1)
     second.end('return')
     assertHas(await s.jobWhen('a', 'done'), { attempts: 1 })
+  },
+
+  async 'typescript, go: a job that has waited after such a fallback is held before its step runs again'(s) {
+    const slept = { n: 2, until: '2020-01-01T00:00:00.000Z' }
+    const { attempt } = await s.running({ meta: { 'step:invoice': { n: 1, result: 'sent' }, 'step:nap': slept } })
+    await assert.rejects(savedStep(attempt, 'card'), suspended)
+    attempt.end('rethrow')
+    assert.match(await assertHeld(s, { step: 'card' }), /without calling "nap"/)
   },
 
   async 'a catch around together runs after the last attempt'(s) {

@@ -155,6 +155,10 @@ func TestVersions(t *testing.T) {
 			runs: []flow{locked([]int{0, 1}, a, b)},
 		},
 
+		"the nested steps of a goroutine were followed by a wait that it now skips": {runs: []flow{
+			group(1, stepOf("outer", 0, a), nap), group(1, stepOf("outer", 0, a), ship),
+		}},
+
 		"a step is added":             {heldAt: "added", runs: []flow{inOrder(ship, nap), orElse(inOrder(added, ship), refund)}},
 		"a step is removed":           {heldAt: "ship", runs: []flow{inOrder(ship, nap), nap}},
 		"a step is added to a branch": {heldAt: "added", runs: []flow{together(nap, ship), together(nap, inOrder(added, ship))}},
