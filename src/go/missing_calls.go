@@ -385,7 +385,7 @@ func (a *attempt) holdIfStalled(ctx context.Context, at stop) {
 			advice := "If the steps have changed, raise the worker's `Version`, and keep the old steps for older jobs. " +
 				"If some have taken the new path meanwhile, recognise them with `Saved`. " +
 				"If the steps are the same, move the code whose result differs between runs into a step, or cancel the job. " +
-				"Cancelling undoes no finished step, and unread messages then go to `OnUnread` if that is set"
+				"Cancelling undoes no finished step, and reports the messages that the job has not read"
 			if len(m.active) > 0 {
 				advice += ". Slow calls belong in the work of a step too"
 			}

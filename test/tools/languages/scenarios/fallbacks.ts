@@ -6,10 +6,15 @@ import { assertHas, type Scenarios } from '../scene.ts'
 import { assertHeld, failStep, hour, runStep, savedStep, suspended } from './steps.ts'
 import { failing, inBranches } from './together.ts'
 
+/** A call after the caught error gets the end of the run. In TypeScript, it may get that error again. */
+function isRefusal(error: Error & { code?: string }): boolean {
+  return error.code === suspended.code || error.message === 'no card'
+}
+
 /** The card is declined, and the invoice does not begin. The run ends, although its handler returns. */
-async function declineAndFallBack(run: Scope): Promise<void> {
+export async function declineAndFallBack(run: Scope): Promise<void> {
   await failStep(run, 'card')
-  await assert.rejects(savedStep(run, 'invoice'), suspended)
+  await assert.rejects(savedStep(run, 'invoice'), isRefusal)
   run.end('return')
 }
 
@@ -45,7 +50,7 @@ export const fallbacks: Scenarios = {
   async 'a step in a finally does not make one failure final'(s) {
     const { worker, attempt } = await s.running()
     await failStep(attempt, 'card', { retryIn: 1 })
-    await assert.rejects(savedStep(attempt, 'unlock'), suspended)
+    await assert.rejects(savedStep(attempt, 'unlock'), isRefusal)
     attempt.end('rethrow')
     const second = await worker.next()
     await runStep(second, 'card', 'paid')
@@ -66,7 +71,7 @@ export const fallbacks: Scenarios = {
       await s.add(call, { minBackoff: hour })
       const run = await worker.next()
       await failStep(run, 'card')
-      await assert.rejects(run.call(call, { name: 'next', ...args }), suspended)
+      await assert.rejects(run.call(call, { name: 'next', ...args }), isRefusal)
       run.end('rethrow')
       assertHas(await s.jobWhen(call, 'delayed'), { attempts: 1, waits: null })
     }

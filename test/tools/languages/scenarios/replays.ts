@@ -162,18 +162,22 @@ export const replays: Scenarios = {
     })
   },
 
-  async 'a step does not take the record of a sleep for its own, nor a sleep that of a step'(s) {
-    const meta = { 'step:was-sleep': { until: '2020-01-01T00:00:00.000Z' }, 'step:was-step': { result: 1 } }
-    const { worker, attempt } = await s.running({ meta })
-    const sleep = { name: 'was-step', duration: 1 }
+  async 'a step does not take the record of a sleep for its own'(s) {
+    const { worker, attempt } = await s.running({ meta: { 'step:was-sleep': { until: '2020-01-01T00:00:00.000Z' } } })
     await runStep(attempt, 'was-sleep', 2)
-    await suspend(attempt, 'sleep', sleep)
-    const second = await worker.next()
-    assert.equal(await savedStep(second, 'was-sleep'), 2)
-    await second.call('sleep', sleep)
+    await suspend(attempt, 'snooze', { duration: 1 })
+    assert.equal(await savedStep(await worker.next(), 'was-sleep'), 2)
     const entries = Object.keys(Object((await s.job('a')).meta)).sort()
-    const steps = ['step:was-sleep', 'step:was-sleep~step', 'step:was-step', 'step:was-step~sleep']
-    assert.deepEqual(entries, ['path!', ...steps])
+    assert.deepEqual(entries, ['path!', 'step:was-sleep', 'step:was-sleep~step'])
+  },
+
+  async 'a sleep does not take the record of a step for its own'(s) {
+    const { worker, attempt } = await s.running({ meta: { 'step:was-step': { result: 1 } } })
+    const sleep = { name: 'was-step', duration: 1 }
+    await suspend(attempt, 'sleep', sleep)
+    await (await worker.next()).call('sleep', sleep)
+    const entries = Object.keys(Object((await s.job('a')).meta)).sort()
+    assert.deepEqual(entries, ['path!', 'step:was-step', 'step:was-step~sleep'])
   },
 
   async 'new data keeps or repeats the finished steps, as the update says'(s) {

@@ -239,7 +239,7 @@ export const together: Scenarios = {
     await suspend(second, 'step', { name: 'refund' })
     assertHas((await s.jobWhen('a', 'delayed')).held, { step: 'check' })
     const advice = await driver.until('the report', () => driver.reports.find((text) => /is held/.test(text)))
-    assert.match(advice, /cancel the job\. Cancelling undoes no finished step, .* `on_?unread`/i)
+    assert.match(advice, /cancel the job\. Cancelling undoes no finished step, and .*messages.*read/i)
     const held = await driver.until('the event', () => events.items.map(({ data }) => Object(data).held).find(Boolean))
     assertHas(held, { step: 'check' })
     await s.add('b', { delay: hour })
