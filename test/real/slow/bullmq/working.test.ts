@@ -187,7 +187,8 @@ test('an idle worker goes on after its queue was obliterated', async (t) => {
   await queue.obliterate()
   await queue.add('n', {})
   await untilCount('completed', 1)
-  assert.equal((await stored.info()).settings.attempts, 10_000_000)
+  const { attempts, maxFailed } = (await stored.info()).settings
+  assert.deepEqual([attempts, maxFailed], [10_000_000, null])
 })
 
 test('a worker without a limiter removes the rate only when no worker with one has been seen lately', async (t) => {

@@ -89,6 +89,9 @@ it('`queue` changes only the settings that are given', async () => {
   assert.match(await ok('queue', 'set'), /\n--concurrency +2\n/)
   const [{ settings }] = await items('queue', 'set', '--resume', '--concurrency', 'none')
   assert.deepEqual(settings, { ...settings, paused: false, concurrency: null, rate: '5/1m', maxRun: '90s' })
+  assert.match(await ok('queue', 'set', '--max-failed', '5'), /\n--max-results +100000\n--max-failed +5\n/)
+  const lifted = await ok('queue', 'set', '--max-failed', 'none', '--max-results', 'none')
+  assert.match(lifted, /\n--max-results +none\n--max-failed +none\n/)
 })
 
 it('a schedule is listed, adds its jobs, and can be deleted', async () => {

@@ -127,6 +127,10 @@ test('a job gets all its options, and can be replaced, changed and deleted with 
   const { settings } = await queue.configure({ fair: true, groupRate: '5/1s', maxBytes: '1MiB', keepResults: 5000 })
   assert.deepEqual([settings.fair, settings.groupRate, settings.keepResults], [true, '5/1s', '5s'])
   assert.equal((await queue.configure({ maxBytes: Number.POSITIVE_INFINITY })).settings.maxBytes, null)
+  for (const name of ['maxFailed', 'maxResults'] as const) {
+    assert.equal((await queue.configure({ [name]: 5 })).settings[name], 5)
+    assert.equal((await queue.configure({ [name]: Number.POSITIVE_INFINITY })).settings[name], null)
+  }
   const own = { attempts: 2, minBackoff: 1000, maxBackoff: 2000, maxRun: '1m', keep: 0 }
   const debounce = { unique: 'u', replace: true, delay: 60_000, maxDelay: 120_000 }
   const { id } = await queue.add(1, { name: 'n', meta: { big: 2n ** 60n, old: 1 }, ...own, ...debounce })

@@ -289,6 +289,9 @@ func TestJobs(t *testing.T) {
 		must(queue.Configure(ctx, rs.QueueSettings{Concurrency: 2, MaxWaiting: 5, MaxBytes: 1 << 20, Fair: rs.Ptr(true)}))
 		shown := must(queue.Configure(ctx, rs.QueueSettings{Concurrency: rs.None, KeepData: rs.None, MinBackoff: rs.None})).Settings
 		equal(t, []any{shown.Concurrency, shown.KeepData, shown.MaxWaiting, shown.Fair, shown.Attempts}, []any{0, 0, 5, true, 10})
+		must(queue.Configure(ctx, rs.QueueSettings{MaxFailed: 5, MaxResults: 5}))
+		shown = must(queue.Configure(ctx, rs.QueueSettings{MaxFailed: rs.None, MaxResults: rs.None})).Settings
+		equal(t, []any{shown.MaxFailed, shown.MaxResults}, []any{0, 0})
 		equal(t, must(queue.Delete(ctx)), true)
 	})
 
