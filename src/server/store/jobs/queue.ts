@@ -23,7 +23,14 @@ import type { OpenQueue, Shared, StoreState } from './open-queue.ts'
 import { drop, ifBefore, nextFreeId, nextOutdated } from './retention.ts'
 import type { Room } from './room.ts'
 import { type Eviction, nextWhenShort } from './room-starts.ts'
-import { defaultsAt, knownSettings, type QueueSettings, type SomeQueueSettings, upgradedSettings } from './settings.ts'
+import {
+  changedSettings,
+  defaultsAt,
+  knownSettings,
+  type QueueSettings,
+  type SomeQueueSettings,
+  upgradedSettings,
+} from './settings.ts'
 import type { StoppingAttempt } from './stopping.ts'
 import { type NextStart, Takes } from './takes.ts'
 import { doubled, SavedWorker, WorkerPool } from './workers.ts'
@@ -160,7 +167,7 @@ export class Queue implements OpenQueue {
   configure(changed: SomeQueueSettings, others = this.#settings): void {
     const before = groupSettingsKey(this.#settings)
     this.#countTargetQueueNames(-1)
-    this.#settings = { ...others, ...knownSettings(changed, this.#store.version) } as QueueSettings
+    this.#settings = changedSettings(others, changed, this.#store.version)
     this.#countTargetQueueNames(1)
     if (changed.paused !== undefined) this.isPausedByRestore = false
     if (this.#settings.rate === null) this.#startsMs = []

@@ -151,6 +151,16 @@ export function upgradedSettings(settings: QueueSettings, versions: { from: numb
   return { ...settings, ...Object.fromEntries(changed.map(([name]) => [name, after[name]])) }
 }
 
+/**
+ * The settings after a change. A `maxResults` that only repeats the default is not a choice, so a client can send back
+ * the settings that it has read. Beside a longer `keepResults`, the same number differs from the default, and stays.
+ */
+export function changedSettings(before: QueueSettings, changed: SomeQueueSettings, version: number): QueueSettings {
+  const settings = { ...before, ...knownSettings(changed, version) } as QueueSettings
+  const isDefault = settings.maxResults === usualMaxResults && !keepsResultsLonger(settings)
+  return isDefault ? { ...settings, maxResults: defaultsAt(version).maxResults } : settings
+}
+
 export function takesNull({ initial }: Setting): boolean {
   return initial === null || initial === undefined
 }

@@ -89,12 +89,18 @@ test('the upgrade lifts the earlier defaults even if they were chosen, and no ot
 test('the earlier defaults stay if they are chosen after the upgrade, until the queue is deleted', async () => {
   const kit = newest('s')
   const chosen = { maxFailed: 10_000, maxResults: 100_000 }
-  for (const [name, limit] of Object.entries(chosen)) kit.configure({ [name]: limit })
-  kit.configure({ keepResultsMs: 2 * hourMs })
+  kit.configure({ ...chosen, keepResultsMs: 2 * hourMs })
   kit.run({ op: 'version', version: newestVersion })
   for (const store of [kit.store, await reloaded(kit)]) assert.deepEqual(limitsOf(store), chosen)
   kit.run({ op: 'delete-queue', queue: 'q' })
   assert.deepEqual(kit.store.queues.all(), [])
+})
+
+test('a maxResults that only repeats the default does not cut a later keepResults', () => {
+  const kit = newest('s')
+  kit.configure({ attempts: 3, maxResults: 100_000 })
+  kit.configure({ keepResultsMs: 2 * hourMs })
+  assert.equal(limitsOf(kit.store).maxResults, null)
 })
 
 test('a queue without settings of its own is forgotten, also if it began before the upgrade', () => {
