@@ -113,10 +113,13 @@ class AsyncJob(BaseJob[Data]):
 
         Give functions, such as `lambda: job.step("pack", pack)`. A cancellation of the caller cancels all branches.
         """
+        caller, direct = asyncio.current_task(), self._attempt.steps.branches.direct_tasks
 
         async def run(branch: Branch) -> None:
             """Runs the branch's function, and stores its result or error in `branch`."""
             branch.enter()
+            if caller in direct:
+                direct.add(asyncio.current_task())
             try:
                 result = branch.function()
                 branch.result = await result if inspect.isawaitable(result) else result
@@ -148,6 +151,7 @@ class AsyncJob(BaseJob[Data]):
     def _calling(self, *, is_work: bool) -> Iterator[Steps]:
         """Yields the attempt's steps. The block counts as an open call. `is_work` marks a step or children."""
         steps = self._attempt.steps
+        steps.branches.direct_tasks.add(self._task)
         with steps.overlaps.calling(steps.together.scope, is_work):
             yield steps
 

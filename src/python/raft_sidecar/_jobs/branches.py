@@ -40,6 +40,10 @@ class Branches:
     def __init__(self, callers: Callers) -> None:
         self.has_threads = False
         """A thread other than the handler's has made a call."""
+        self.has_own_threads = False
+        """Such a thread was started by the application, and not by `together`."""
+        self.direct_tasks: set[asyncio.Task[Any] | None] = set()
+        """The task of the handler, and those of its `together`. Any other task may be the loser of a race."""
         self.has_cancelled_call = False
         self._callers = callers
         self._lock = threading.Lock()
@@ -67,6 +71,7 @@ class Branches:
                 self.has_threads, mark = True, None if self._is_handler_in_call else "threaded"
                 self._in_call.add(thread)
             is_foreign = thread is not handler and thread not in self._of_together
+            self.has_own_threads |= is_foreign and not is_nested
             if is_branch := is_foreign and self._callers.is_of_handler:
                 self._pools.note(thread)
         token = _mark.set(mark)
@@ -95,6 +100,12 @@ class Branches:
     def are_by_chance(self) -> bool:
         """Whether thread scheduling decides which steps and waits this run reaches, so that runs may differ."""
         return self._is_unordered or self._pools.are_crowded
+
+    @property
+    def may_race(self) -> bool:
+        """Whether the current call may be part of a race. Tasks replay in order, so earlier tasks do not count."""
+        is_in_own_task = bool(self.direct_tasks) and asyncio.current_task() not in self.direct_tasks
+        return is_in_own_task or self.has_cancelled_call
 
     @property
     def has_busy_thread(self) -> bool:

@@ -3,11 +3,15 @@
 Suppose that a release adds `check-stock` before `ship`, and forgets to raise its version. An order that has shipped
 reaches `check-stock` before it has repeated `ship`. The new step blocks, so `ship` is never called, and the job is held
 (paused). In unchanged code, a new step blocks only until the parallel branches have repeated their saved steps.
+
+Release 0.12 left the mark off every call that followed an unsaved error. Repeating the failed step of such a job could
+pay for an order twice. So if a job has an unmarked step, all calls that cannot be nested count too: waits, backoffs and
+children. Races leave the marks off as well, so these calls count only until the run uses its own threads or tasks.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from .._tasks import future, settle
 from . import records
@@ -28,9 +32,14 @@ class MissingCalls:
         self._missing: dict[tuple[str, str], int] = {}
         """Maps the kind and name of each missing call to the sequence number of its saved outcome, or to 0."""
         self._of_threads: list[tuple[str, str]] = []
+        self._unmarked: list[tuple[str, str]] = []
         self._awaited: tuple[tuple[str, str], str] | None = None
         pin = saved.get(records.PIN, "")
-        for prefix, name, record in saved.marked(*_KINDS):
+        has_unmarked_step = False
+        for prefix, name, record in saved.of_kinds(*_KINDS):
+            if not record.get("sure") and not record.get("threaded"):
+                has_unmarked_step |= "until" not in record
+                continue
             self._missing[_KINDS[prefix], name] = number_of(record)
             # Release 0.7 saved no version record (pin), and marked even the calls of other threads as `sure`.
             if pin is None or not record.get("sure"):
@@ -45,6 +54,11 @@ class MissingCalls:
                     self._missing["wait", name] = max(number_of(end or {}) for end in ends)
                     if field == "threadedWaits":
                         self._of_threads.append(("wait", name))
+        for call, number in _never_nested(attempt, saved) if has_unmarked_step else ():
+            if call not in self._missing:
+                self._missing[call] = number
+                self._unmarked.append(call)
+        self._of_threads += self._unmarked
 
     def __bool__(self) -> bool:
         return bool(self._missing)
@@ -65,6 +79,11 @@ class MissingCalls:
         """
         self._remove(self._of_threads)
         self._of_threads.clear()
+
+    def excuse_unmarked(self) -> None:
+        """Stops expecting the calls without a mark, because a race may explain why they lack it."""
+        self._remove(self._unmarked)
+        self._unmarked.clear()
 
     def excuse_below(self, number: float) -> None:
         """Stops expecting the calls whose saved outcome has a sequence number below `number`.
@@ -92,3 +111,15 @@ class MissingCalls:
                 self._patience.call_has_come(self._awaited[1])
         if not self._missing:
             settle(self.all_made)
+
+
+def _never_nested(attempt: Owner, saved: Records) -> Iterator[tuple[tuple[str, str], int]]:
+    """Yields the saved calls that the work of a step cannot have made, each with the number of its outcome, or 0."""
+    for prefix, name, record in saved.of_kinds(*_KINDS, records.WAIT_END, records.ANY_END):
+        if prefix in (records.TRIES, records.CHILD_LIST):
+            yield (_KINDS[prefix], name), 0
+        elif prefix not in _KINDS or "until" in record:
+            yield ("wait", name), number_of(record)
+    for wait in attempt.job.get("waits", ()):
+        if wait["kind"] in ("sleep", "message"):
+            yield ("wait", wait["name"]), 0

@@ -44,10 +44,10 @@ class Records:
     def value_of(self, message: str) -> Any:
         return (self.get(MESSAGE, message) or {}).get("value")
 
-    def marked(self, *prefixes: str) -> Iterator[tuple[str, str, Record]]:
-        """The prefix, name and record of the calls that have a mark, unless a run has passed them by."""
+    def of_kinds(self, *prefixes: str) -> Iterator[tuple[str, str, Record]]:
+        """The prefix, name and record of the calls with these prefixes, unless a run has passed them by."""
         for entry, saved in self._meta.items():
-            if isinstance(saved, dict) and (saved.get("sure") or saved.get("threaded")):
+            if isinstance(saved, dict):
                 for prefix in filter(entry.startswith, prefixes):
                     if PASSED + (name := entry[len(prefix) :]) not in self._meta:
                         yield prefix, name, saved

@@ -289,6 +289,8 @@ class Steps:
             async with self._checking(wait.name):
                 if len(self._waits) == MAX_WAITS:
                     raise ValueError(f"Cannot wait for more than {MAX_WAITS} things at once: use children")
+            if self.branches.may_race:
+                self._missing.excuse_unmarked()
             self._waits[wait] = None
             self._suspend_soon()
             try:
@@ -402,6 +404,8 @@ class Steps:
             self._missing.made(kind, name)
             if self.branches.are_by_chance:
                 self._missing.excuse_threads()
+            if self.branches.has_own_threads:
+                self._missing.excuse_unmarked()
             self._suspend_soon()
         mark = self.branches.mark_of_call(is_async=self._attempt.mark is not None)
         # In a crowded pool, chance decides which branches a saved failure stops.
@@ -419,6 +423,8 @@ class Steps:
             with self._not_counted():
                 await self._wait_for_rest(name)
         self.overlaps.begins()
+        if self.branches.may_race:
+            self._missing.excuse_unmarked()
         if self._missing:
             self._blocked[name] = None
             self._leave()
@@ -563,6 +569,7 @@ class Steps:
         """
         if self._missing:
             if end is not None:
+                self._missing.excuse_unmarked()  # The job ends, so it cannot take a second path.
                 self._end = end
                 self._suspend_soon()
                 await within(math.inf, self._missing.all_made, self._writes.aborted)

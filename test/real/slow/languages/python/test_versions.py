@@ -5,6 +5,7 @@ import contextlib
 import contextvars
 import inspect
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from support import Case, node, until
@@ -38,11 +39,15 @@ class Runs:
         self.assertEqual((job.held, job.error, job.state), (None, None, "done"))
         return job
 
-    def assert_held(self, handle, step):
-        job = self.run_job(handle)
+    def assert_held(self, handle, step, **options):
+        job = self.run_job(handle, **options)
         self.assertEqual(job.held and job.held.get("step"), step)
         self.assertNotIn("step:added", job.meta or {})
         return job
+
+
+# Release 0.12 has saved these without marks, either after an unsaved error or in a race.
+UNMARKED = {"step:invoice": {"n": 1, "ms": [1, 2]}, "step:nap": {"n": 2, "until": "2020-01-01T00:00:00.000Z"}}
 
 
 def fan_out(job, names, threads=1):
@@ -102,6 +107,25 @@ class VersionedThreads(Runs, Case):
                 job.snooze(0)
 
         self.assert_done(handle, meta={"step:a": {"n": 1, "ms": [1, 2], "sure": True}})
+
+    def test_a_pool_may_have_new_work_before_an_unmarked_wait(self):
+        def handle(job):
+            fan_out(job, ["card", "invoice"])
+            job.sleep("nap", 0)
+
+        self.assert_done(handle, meta=UNMARKED)
+
+    def test_the_handler_may_have_new_work_before_its_thread_replays_an_unmarked_step(self):
+        def handle(job):
+            with ThreadPoolExecutor(2) as pool:
+                pool.submit(lambda: time.sleep(0.1) or job.step("invoice", int))
+                job.step("card", int)
+            job.sleep("nap", 0)
+
+        self.assert_done(handle, meta=UNMARKED)
+
+    def test_a_branch_with_new_work_before_an_unmarked_wait_is_held(self):
+        self.assert_held(lambda job: job.together(lambda: job.step("added", int)), "added", meta=UNMARKED)
 
     def test_a_step_from_a_thread_of_a_work_is_not_expected_again(self):
         def handle(job):
@@ -259,6 +283,20 @@ class VersionedTasks(Runs, Case):
             await job.step("release", int)
 
         self.assert_done(handle)
+
+    def test_a_task_may_have_new_work_long_before_an_unmarked_wait(self):
+        async def handle(job):
+            await asyncio.create_task(job.step("card", int))
+            await job.sleep("nap", 0)
+
+        self.assert_done(handle, meta=UNMARKED)
+
+    def test_a_branch_with_new_work_before_an_unmarked_wait_is_held_even_after_tasks(self):
+        async def handle(job):
+            await asyncio.gather(job.step("invoice", int))
+            await job.together(lambda: job.step("added", int))
+
+        self.assert_held(handle, "added", meta=UNMARKED)
 
     def test_a_branch_may_replay_after_the_handler_has_returned(self):
         async def handle(job):
