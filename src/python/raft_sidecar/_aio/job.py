@@ -47,6 +47,9 @@ class AsyncJob(BaseJob[Data]):
         To repeat the work when it fails, give `Step(name, attempts=5)` as the name. Otherwise the job's next attempt
         repeats it, and a step or wait that follows its caught error begins only when no attempt is left.
 
+        The same holds for a step that your own timeout cancels. Its saved failure is a JobError and a TimeoutError.
+        A step that you cancel as soon as another step or wait has ended is the loser of a race, and has not failed.
+
         Run parallel steps with `together`. After a cancelled step, the worker may not notice that you forgot to raise
         `version`.
         """
@@ -69,13 +72,14 @@ class AsyncJob(BaseJob[Data]):
                 saved = await steps.save(own)
             return steps.result_of(own, saved)
         except asyncio.CancelledError:
-            steps.branches.has_cancelled_call = True
+            steps.cancelled(own)
             raise
         except JobSuspended:
             steps.end(own)
             await steps.ending.spare_other_steps()
             raise
         finally:
+            steps.cancellations.forget(own)
             steps.end(own)
 
     async def sleep(self, name: str, duration: Duration) -> None:

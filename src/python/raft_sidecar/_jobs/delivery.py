@@ -43,6 +43,11 @@ class Delivery:
     """`owner` is the mark of the handler's tasks. A handler in a thread has none, and gets each outcome at once."""
 
     def __init__(self, owner: object | None, highest: int) -> None:
+        self.is_ordered = owner is not None
+        self.given = 0
+        """The number of outcomes that the handler has got."""
+        self.on_turn: Callable[[], None] = lambda: None
+        """Called just before `is_reacting` changes."""
         self._owner = owner
         self._highest, self.delivered = highest, 0.0
         self._places: list[_Place] = []
@@ -98,9 +103,11 @@ class Delivery:
             place.given.set_result(None)
             self.delivered = max(self.delivered, place.number)
             self._wait_for_rest()
+            self.given += 1
 
     def _wait_for_rest(self) -> None:
         if not self._iterations_left:
+            self.on_turn()
             self._check_soon()
         self._iterations_left = _MAX_ITERATIONS
 
@@ -108,9 +115,11 @@ class Delivery:
         asyncio.get_running_loop().call_soon(self._check, context=Context())
 
     def _check(self) -> None:
-        self._iterations_left = 0 if self._is_resting() else self._iterations_left - 1
-        if self._iterations_left:
+        if self._iterations_left > 1 and not self._is_resting():
+            self._iterations_left -= 1
             return self._check_soon()
+        self.on_turn()
+        self._iterations_left = 0
         callback, self._on_rest = self._on_rest, None
         if callback is not None:
             callback()

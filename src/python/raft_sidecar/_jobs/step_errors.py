@@ -7,6 +7,8 @@ deleted only if the code that got it has begun no step or wait since.
 
 from __future__ import annotations
 
+import asyncio
+import sys
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Literal, TypeAlias, TypeVar
@@ -28,6 +30,18 @@ _MAX_UNDONE = 1000
 """Limit on the saved failures that are undone together, because one change deletes a limited number of entries."""
 
 
+class StepTimeoutError(JobError, TimeoutError):
+    """The failure of a step that its caller has cut off. In a replay, the caller's `except TimeoutError` catches it."""
+
+
+if sys.version_info < (3, 11):  # The timeouts of asyncio have a class of their own.
+
+    class _ReplayedTimeoutError(StepTimeoutError, asyncio.TimeoutError): ...
+
+else:
+    _ReplayedTimeoutError = StepTimeoutError
+
+
 @dataclass(eq=False)
 class Unsaved:
     """The error of a step without `attempts`. fallbacks.py explains what may follow it."""
@@ -38,7 +52,7 @@ class Unsaved:
     save: Callable[[], Awaitable[object]]
     """Saves the error as the final failure of its step."""
     is_relied_on: bool = False
-    """An earlier run has continued after this error, as the libraries of release 0.12 did."""
+    """The next new call saves the error at once. For example, release 0.12 has continued after it already."""
 
 
 @dataclass(eq=False)
@@ -149,7 +163,8 @@ class StepErrors:
         Call this method at the moment when the error is raised in `scope`.
         """
         saved = record.get("error", {})
-        error = JobError(saved.get("message", ""), "never")
+        of_class = _ReplayedTimeoutError if saved.get("name") == StepTimeoutError.__name__ else JobError
+        error = of_class(saved.get("message", ""), "never")
         error.name, error.code = saved.get("name", error.name), saved.get("code")
         self._origins[id(error)] = _Origin(error, "final", step, saved)
         self.kinds.add("final")

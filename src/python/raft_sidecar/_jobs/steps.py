@@ -23,6 +23,7 @@ from .._values import Duration, Fields, dumps, duration_text, loads
 from . import children, records
 from .branches import Branches
 from .callers import Callers
+from .cancellations import Cancellations
 from .delivery import Delivery
 from .ending import Ending, Stop
 from .fallbacks import Fallbacks
@@ -33,7 +34,7 @@ from .pin import Pin
 from .progress import PATIENCE, Progress
 from .records import Mark, Record, Records, now_ms, number_of
 from .result_type import result_type_of
-from .step_errors import Kind, Scope, StepErrors, Unsaved
+from .step_errors import Kind, Scope, StepErrors, StepTimeoutError, Unsaved
 from .together import Branch, Together, refuse_wrong_branches
 from .versions import has_saved
 from .waits import MAX_WAITS, Wait, length_of, messages_of, suspension_for
@@ -60,6 +61,7 @@ class Steps:
         self._writes = Writes(attempt)
         self._records = Records(self._job)
         self._delivery = Delivery(attempt.mark, self._records.highest)
+        self.cancellations = Cancellations(self._delivery)
         self.branches = Branches(self.callers)
         self.ending = Ending(attempt, self._writes, self.callers, self._suspend_soon)
         self.together = Together(attempt, errors, self.callers)
@@ -107,11 +109,13 @@ class Steps:
         if (saved := self._records.get(records.FAILURE, name)) is not None:
             await self._delivery.deliver(number_of(saved))
             raise self.errors.final(work.caller, name, saved)
+        self.cancellations.watch(work)
+        work.earlier = self._records.get(records.TRIES, name)
         if self._records.is_open("backoff", name):
             await self._pause(work, 0)
-        work.earlier = self._records.get(records.TRIES, name)
         await self._admit(name)
         await self._delivery.catch_up()
+        self.cancellations.watch(work)  # The replay has not cancelled the step.
         # Without a confirmed session, the job may have been cancelled or passed on long ago. The node sends such news
         # before the next confirmation.
         session = self._attempt.session
@@ -181,8 +185,8 @@ class Steps:
         elif not work.is_final:
             await self._save_record(work, records.TRIES, {})
             await self._pause(work, work.pause())
-        number, prefix = self._records.take_number(), records.SUCCESS if work.error is None else records.FAILURE
-        saved: Record = await self._delivery.deliver(number, self._save_record(work, prefix, {"n": number}))
+        number, work.is_saving = self._records.take_number(), True
+        saved: Record = await self._delivery.deliver(number, self._save_outcome(work, number))
         if work.error is not None:
             raise self.errors.final(work.caller, work.name, saved)
         return saved
@@ -209,10 +213,31 @@ class Steps:
                 work.caller.root.unsaved.append(Unsaved(error, work.caller, save))
             self._leave()
 
+    def cancelled(self, work: Work) -> None:
+        """Notes that asyncio has cancelled the step. Unless every run does so, that counts as its unsaved error."""
+        self.branches.has_cancelled_call = True
+        if work.is_unsaved or self._attempt.reason is not None or not self.cancellations.is_cut_off(work):
+            return
+        error = StepTimeoutError(f'The step "{work.name}" was cancelled by its caller, as after a timeout')
+        self.errors.note(error, "unsaved" if (root := work.caller.root) is self.errors.handler else "inner", work.name)
+        save = functools.partial(self._save_error, work, error)
+        root.unsaved.append(Unsaved(error, work.caller, save, is_relied_on=work.has_attempts or work.is_saving))
+        if work.is_passed and not self._is_over:
+            self._restart(root)
+
     async def _save_error(self, work: Work, error: Exception) -> None:
-        """Saves an error that the calling code has already got, as the final failure of its step."""
-        work.error_record, work.mark = self.errors.record_of(error), self.branches.confirmed(work.mark)
-        await self._save_record(work, records.FAILURE, {"n": self._records.take_number()})
+        """Saves an error that the calling code has already got, as the final failure of its step.
+
+        A step that was cancelled during its save keeps its own outcome, because its work has been done.
+        """
+        if not work.is_saving:
+            work.error, work.error_record = error, self.errors.record_of(error)
+        work.mark, work.start_ms = self.branches.confirmed(work.mark), work.start_ms or now_ms()
+        await self._save_outcome(work, self._records.take_number())
+
+    async def _save_outcome(self, work: Work, number: int) -> Record:
+        """Writes the step's success or final failure, with this sequence number."""
+        return await self._save_record(work, records.SUCCESS if work.error is None else records.FAILURE, {"n": number})
 
     def _type_of(self, work: Work) -> Any:
         """Returns the declared type of a step's result: `returns`, or else the annotation of its function."""
@@ -278,6 +303,8 @@ class Steps:
         if (saved := self._records.get(prefix, wait.name)) is None:
             if self.overlaps.must_wait and not self._records.is_open(wait.kind, wait.name):
                 await self._wait_for_rest(wait.name)
+            if not self._records.is_open(wait.kind, wait.name):
+                self.cancellations.note_new_call()
             await self._wait(wait)
         with self._counted():
             await self._delivery.deliver(number_of(saved))
@@ -289,8 +316,7 @@ class Steps:
             async with self._checking(wait.name):
                 if len(self._waits) == MAX_WAITS:
                     raise ValueError(f"Cannot wait for more than {MAX_WAITS} things at once: use children")
-            if self.branches.may_race:
-                self._missing.excuse_unmarked()
+            self._excuse_race(wait.name)
             self._waits[wait] = None
             self._suspend_soon()
             try:
@@ -372,12 +398,16 @@ class Steps:
         await self.together.until_errors_pass(scope)
         await self._refuse_if_stopped(may_fall_back=True)
         if self._fallbacks.is_due(scope):
-            self._enter()
-            # A task group may cancel the caller, so the errors are saved in a task of their own.
-            spawn(self._fallbacks.restart(scope.root)).add_done_callback(lambda _: self._leave())
+            self._restart(scope.root)
         else:
             self._fallbacks.postpone(scope.root, name)
         await self._refuse()
+
+    def _restart(self, root: Scope) -> None:
+        """Stops the run, and saves the unsaved errors of this handler or work for the next run."""
+        self._enter()
+        # A task group may cancel the caller, so the errors are saved in a task of their own.
+        spawn(self._fallbacks.restart(root)).add_done_callback(lambda _: self._leave())
 
     async def _wait_for_rest(self, name: str) -> None:
         """Blocks a new call that handles a failure, until the other tasks have no step left. See overlaps.py."""
@@ -411,6 +441,16 @@ class Steps:
         # In a crowded pool, chance decides which branches a saved failure stops.
         return mark if self.errors.kinds <= (set() if self.branches.are_by_chance else {"final"}) else None
 
+    def _excuse_race(self, name: str) -> None:
+        """Stops expecting unmarked calls, unless this blocked call may be a step whose error release 0.12 has lost.
+
+        Such a step has no record. A call that has one may be ahead of a slow thread.
+        """
+        if not self._missing:
+            return
+        if self.branches.may_race or (self.together.scope.outer is None and has_saved(self._job, name)):
+            self._missing.excuse_unmarked()
+
     async def _admit(self, name: str) -> None:
         """Waits until a new step or new children may begin. The call must already count as in progress.
 
@@ -423,8 +463,7 @@ class Steps:
             with self._not_counted():
                 await self._wait_for_rest(name)
         self.overlaps.begins()
-        if self.branches.may_race:
-            self._missing.excuse_unmarked()
+        self._excuse_race(name)
         if self._missing:
             self._blocked[name] = None
             self._leave()
@@ -438,6 +477,11 @@ class Steps:
                 self._enter()
         if self._in_progress > 1 or self._waits or self._blocked:
             await self.branches.notice_cancellations(self._delivery)
+        # After `task.cancel()`, the fallback is called before the cancelled step has noted its error.
+        if any(isinstance(one.error, StepTimeoutError) for one in self.together.scope.root.unsaved):
+            with self._not_counted():
+                await self._refuse_fallback(name)
+        self.cancellations.note_new_call()
         try:
             await self._pin.save()
         except JobError as refusal:

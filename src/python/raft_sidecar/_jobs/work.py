@@ -54,6 +54,10 @@ class Work:
         self.error: Exception | None = None
         self.error_record: Record = {}
         self.is_counted = self.is_final = self.is_unsaved = False
+        self.is_saving = False
+        """The work has its final outcome, which is being saved."""
+        self.is_passed = False
+        """A new call has begun while the cancelled work was cleaning up."""
         self.mark: Mark | None = None
         self.is_refused = False
         """A stop of the run has refused a call of the work. Its outcome says nothing then, and is not saved."""

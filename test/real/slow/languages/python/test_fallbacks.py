@@ -300,6 +300,62 @@ class FallbacksInTasks(Fallbacks, Case):
 
         asyncio.run(main())
 
+    async def hang(self, clean_up=0):
+        self.effects.append("card")
+        try:
+            await asyncio.Event().wait()
+        finally:
+            await asyncio.sleep(clean_up)
+
+    async def pay_in_time(self, job, call):
+        """The timeout begins with the work, so that it cannot end earlier on a slow machine."""
+        has_begun = asyncio.Event()
+        task = asyncio.ensure_future(call(lambda: has_begun.set() or self.hang()))
+        task.add_done_callback(lambda _: has_begun.set())
+        await has_begun.wait()
+        try:
+            await asyncio.wait_for(task, 0.01)
+        except asyncio.TimeoutError:
+            await self.step(job, "invoice")
+        await job.sleep("replay", "1d")
+
+    def assert_times_out(self, call, effects):
+        self.assert_ends(lambda job: self.pay_in_time(job, lambda work: call(job, work)), "done", effects, attempts=3)
+
+    def test_the_fallback_after_a_timeout_of_the_caller_waits_for_the_last_attempt(self):
+        self.assert_times_out(lambda job, work: job.step("card", work), "card card card invoice")
+        self.assertRegex(str(self.reports[0]), 'step "card" was cancelled by its caller')
+
+    def test_the_fallback_after_a_timeout_around_together_waits_for_the_last_attempt(self):
+        self.assert_times_out(lambda job, work: job.together(lambda: job.step("card", work)), "card card card invoice")
+
+    def test_a_timeout_of_a_step_with_attempts_is_saved_at_once(self):
+        self.assert_times_out(lambda job, work: job.step(Step("card", attempts=2), work), "card invoice")
+
+    def test_a_step_that_is_cut_off_during_its_save_keeps_its_result(self):
+        async def handle(job):
+            def work():
+                self.effects.append("card")
+                asyncio.get_running_loop().call_soon(task.cancel)
+
+            await asyncio.wait([task := asyncio.ensure_future(job.step("card", work))])
+            await self.step(job, "invoice" if task.cancelled() else "ship")
+
+        self.assert_ends(handle, "done", "card ship", attempts=3)
+
+    def test_the_loser_of_a_race_spends_no_attempt_even_if_it_cleans_up_slowly(self):
+        async def handle(job):
+            # Python 3.10 does not show that a task is being cancelled.
+            card = asyncio.create_task(job.step("card", self.hang, 0.05 * hasattr(asyncio.Task, "cancelling")))
+            await job.step("wallet", asyncio.to_thread, until, lambda: self.effects)
+            card.cancel()
+            await asyncio.wait([card])
+            await self.step(job, "ship")
+            await job.sleep("replay", "1d")
+
+        job = self.assert_ends(handle, "done", "card ship", attempts=3)
+        self.assertEqual((self.reports, "step!card" in job.meta), ([], False))
+
 
 class OldNode(Case):
     """These run against a node of release 0.12, which refuses `resetAttempts` and `workDone`."""

@@ -120,7 +120,7 @@ class TogetherInTasks(Runs, Case):
             both.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await both
-            return await job.step("fallback", list, seen)
+            return list(seen)
 
         self.assertEqual(self.assert_done(handle).result, ["cleaned up"])
 

@@ -194,24 +194,15 @@ async def group(*branches):
 
 
 class VersionedTasks(Runs, Case):
-    def test_the_fallback_after_a_timeout_is_not_expected_again(self):
-        async def handle(job):
-            slow = asyncio.create_task(job.step("slow", asyncio.sleep, 0 if job.saved("replay") else 600))
-            await asyncio.wait([slow], timeout=None if job.saved("replay") else 0.01)
-            if slow.cancel():
-                await job.step("fallback", int)
-            await job.sleep("replay", 0)
-
-        self.assert_done(handle)
-
-    def assert_fallback_is_not_expected(self, branch, fallback=lambda job: job.step("fallback", int), clean_up=False):
-        """`branch` calls the step "slow", which times out in the first run and is in time in the second."""
+    def assert_one_way(self, branch, fallback=lambda job: job.step("fallback", int), clean_up=False):
+        """`branch` calls the step "slow", which times out in its first try and would be in time in a second one."""
 
         async def handle(job):
             is_late, has_fallen_back = asyncio.Event(), asyncio.Event()
 
             async def work():
-                if job.saved("fallback"):
+                tries.append("slow")
+                if len(tries) > 1:
                     return
                 is_late.set()
                 try:
@@ -223,15 +214,18 @@ class VersionedTasks(Runs, Case):
             slow = asyncio.ensure_future(branch(job.step("slow", work)))
             slow.add_done_callback(lambda _: is_late.set())
             await is_late.wait()
-            if slow.cancel():
+            if slow.cancel() or slow.exception():
                 await fallback(job)
                 has_fallen_back.set()
             await job.sleep("replay", 0)
 
-        self.assertIn("step:slow", self.assert_done(handle).meta)
+        tries = []
+        job = self.assert_done(handle)
+        self.assertEqual((tries, "step!slow" in job.meta), (["slow"], True))
+        self.assertTrue({"step:fallback", "kids!fallback"} & set(job.meta))
 
-    def test_a_fallback_may_be_done_before_the_cancelled_step_has_had_a_turn(self):
-        self.assert_fallback_is_not_expected(lambda step: step)
+    def test_a_fallback_may_be_called_before_the_cancelled_step_has_had_a_turn(self):
+        self.assert_one_way(lambda step: step)
 
     def test_a_timeout_may_cancel_a_step_through_other_tasks(self):
         async def branch(step):
@@ -241,16 +235,16 @@ class VersionedTasks(Runs, Case):
             finally:
                 task.cancel()
 
-        self.assert_fallback_is_not_expected(lambda step: branch(branch(branch(step))))
+        self.assert_one_way(lambda step: branch(branch(branch(step))))
 
     def test_a_cancelled_work_may_clean_up_beside_its_fallback(self):
         # Python 3.10 does not show that a task is being cancelled.
-        self.assert_fallback_is_not_expected(lambda step: step, clean_up=hasattr(asyncio.Task, "cancelling"))
+        self.assert_one_way(lambda step: step, clean_up=hasattr(asyncio.Task, "cancelling"))
 
     def test_children_may_be_the_fallback_after_a_timeout(self):
         children = [{"queue": "fallback"}]
         with self.raft.queue("fallback").start(lambda _: None):
-            self.assert_fallback_is_not_expected(lambda step: step, lambda job: job.children("fallback", children))
+            self.assert_one_way(lambda step: step, lambda job: job.children("fallback", children))
 
     def test_the_fallback_for_a_sleep_that_a_timeout_cancels_has_no_mark(self):
         async def handle(job):
