@@ -258,6 +258,10 @@ func (c *stepCall) awaitMissing(name string) error {
 	a, m := c.attempt, &c.attempt.steps.missing
 	a.steps.mutex.Lock()
 	defer a.steps.mutex.Unlock()
+	// An unsaved error leaves no record. A call that has one may be ahead of a slow goroutine.
+	if len(m.unmarked) > 0 && c.branch == nil && a.hasSaved(name) {
+		m.dropUnmarked()
+	}
 	if !m.exist() {
 		return a.steps.holdError.orNil()
 	}
@@ -304,7 +308,7 @@ func (a *attempt) awaitMissingAtEnd(err error) {
 // missing call. The caller holds the steps' mutex.
 func (a *attempt) isSequential() bool {
 	m, path := &a.steps.missing, &a.steps.path
-	return len(m.active)+len(m.forked) == 0 && !m.isDoubtful && !path.hasGoroutines && len(path.direct) <= 1
+	return len(m.active)+len(m.forked)+len(m.unmarked) == 0 && !m.isDoubtful && !path.hasGoroutines && len(path.direct) <= 1
 }
 
 // stop describes where a run has stalled, for the message that says why the job is held. `action` is "reached",

@@ -9,7 +9,7 @@ import { until } from '../../../../scripts/harness/until.ts'
 import { prepareEarlierDriver } from '../../../tools/languages/earlier-driver.ts'
 import { go, pythons, typescript } from '../../../tools/languages/languages.ts'
 import { Driver, type Fields, type Scope } from '../../../tools/languages/protocol.ts'
-import { assertHeld, hour, runStep, savedStep, suspend } from '../../../tools/languages/scenarios/steps.ts'
+import { assertHeld, failStep, hour, runStep, savedStep, suspend } from '../../../tools/languages/scenarios/steps.ts'
 import { inBranches } from '../../../tools/languages/scenarios/together.ts'
 import { assertHas, runScenarios, Scene } from '../../../tools/languages/scene.ts'
 import { whyNoOldRelease } from '../../../tools/upgrades/releases.ts'
@@ -96,6 +96,33 @@ const upgrades: Readonly<Record<string, (s: Scene, site: Site) => Promise<void>>
     await s.queue('retry', { id: 'a' })
     await assert.rejects((await deploy('new')).call('children', parts), /sold out/)
     assert.equal(children.scopes.length, 1)
+  },
+
+  async 'a job that has slept after its fallback is held before the failed step runs again, and `saved` shows its path'(
+    s,
+    { deploy },
+  ) {
+    const first = await deploy('old')
+    await runStep(first, 'reserve', 1)
+    await suspend(first, 'sleep', nap('packing'))
+    const replay = async (run: Scope) => {
+      await savedStep(run, 'reserve')
+      await run.call('sleep', nap('packing'))
+      return run
+    }
+    const second = await replay(await deploy('old'))
+    await failStep(second, 'card')
+    await runStep(second, 'invoice', 1)
+    await suspend(second, 'sleep', nap('cooling-off'))
+    await suspend(await replay(await deploy('new')), 'step', { name: 'card' })
+    assert.match(await assertHeld(s, { step: 'card' }), /reached "card" without calling "cooling-off"/)
+    const last = await replay(await deploy('new'))
+    assert.equal(await last.call('saved', { name: 'invoice' }), true)
+    await savedStep(last, 'invoice')
+    await last.call('sleep', nap('cooling-off'))
+    await runStep(last, 'ship', 1)
+    last.end('return')
+    await s.jobWhen('a', 'done')
   },
 
   async 'a job that has refunded after a wrong call is held, and `saved` shows its path'(s, { deploy }) {

@@ -121,6 +121,22 @@ func TestVersions(t *testing.T) {
 		return stepOf("outer", 0, func(context.Context) error { return inner(outer) })(outer)
 	}
 
+	// Release 0.12 has saved these without marks, either after an unsaved error or in a race.
+	unmarked := map[string]any{
+		"step:b": map[string]any{"n": 1, "joins": true}, "step:nap": map[string]any{"n": 2, "until": "2020-01-01T00:00:00.000Z"},
+	}
+	beside := func(forked, direct flow) flow {
+		return func(ctx context.Context) error {
+			ended := make(chan error, 1)
+			go func() { ended <- forked(ctx) }()
+			if err := direct(ctx); err != nil {
+				return err
+			}
+			return <-ended
+		}
+	}
+	pause := func(context.Context) error { time.Sleep(100 * time.Millisecond); return nil }
+
 	// Each run of a job takes the next flow. For unchanged code, they are what the scheduler can make of one handler.
 	cases := map[string]struct {
 		runs   []flow
@@ -154,11 +170,23 @@ func TestVersions(t *testing.T) {
 			meta: map[string]any{"path!": map[string]any{"version": 1}, "step:b": map[string]any{"n": 1, "sure": true, "joins": true}},
 			runs: []flow{locked([]int{0, 1}, a, b)},
 		},
+		"a group has new work before an unmarked wait": {meta: unmarked, runs: []flow{inOrder(group(1, a, b), nap)}},
+		"the handler has new work before its goroutine replays an unmarked step": {
+			meta: unmarked, runs: []flow{inOrder(beside(inOrder(pause, b), a), nap)},
+		},
+		"the handler retries a step long before its goroutine replays an unmarked wait": {
+			meta: map[string]any{"step#a": map[string]any{"attempts": 1, "joins": true}, "step:nap": unmarked["step:nap"]},
+			runs: []flow{beside(inOrder(slow, nap), stepOf("a", 2, nothing))},
+		},
+		"a branch with new work has the lock before an unmarked wait": {
+			meta: unmarked, runs: []flow{locked([]int{0, 1}, a, inOrder(b, nap))},
+		},
 
 		"the nested steps of a goroutine were followed by a wait that it now skips": {runs: []flow{
 			group(1, stepOf("outer", 0, a), nap), group(1, stepOf("outer", 0, a), ship),
 		}},
 
+		"a branch has new work before an unmarked wait": {heldAt: "added", meta: unmarked, runs: []flow{inOrder(together(added, b), nap)}},
 		"a step is added":             {heldAt: "added", runs: []flow{inOrder(ship, nap), orElse(inOrder(added, ship), refund)}},
 		"a step is removed":           {heldAt: "ship", runs: []flow{inOrder(ship, nap), nap}},
 		"a step is added to a branch": {heldAt: "added", runs: []flow{together(nap, ship), together(nap, inOrder(added, ship))}},
