@@ -77,6 +77,8 @@ type stepCall struct {
 	// isRepeated says that later runs of the same code are expected to reach this call too.
 	isRepeated              bool
 	isTogether, followsFork bool
+	// isAlone says that the handler makes this call itself, and that no goroutine of the application has made one.
+	isAlone bool
 }
 
 // steps is the workflow state of one attempt, which its handler, step functions and branches share.
@@ -161,8 +163,8 @@ func enterScope(ctx context.Context, call, name string) (*stepCall, error) {
 	if c.work != nil && c.work.refusal != nil {
 		return nil, c.work.refusal
 	}
-	// A step passes an expired deadline. It then replays, or fails like a step whose work has taken too long.
-	if err := Reason(ctx); err != nil && (call != "Step" || err != context.DeadlineExceeded) {
+	// A step that is cut off passes here. It then replays, or fails like a step whose work has taken too long.
+	if err := Reason(ctx); err != nil && (call != "Step" || !c.isCutOffBy(err)) {
 		steps.path.mayDiffer = steps.path.mayDiffer || !allowsWait(err) && c.origin != originNested
 		if own.branch != nil && c.origin == originDirect {
 			own.attempt.noteCancellation(ctx)

@@ -56,7 +56,8 @@ func (o StepOptions) pauseAfter(tries int, err error) time.Duration {
 // changes that the work gives to OnFinish happen exactly once, when the step is saved.
 //
 // A new step or wait after an unsaved error does not begin: the attempt fails, so that the step is tried again. After
-// the last attempt, the error is saved, and the handler runs again with a *StepError and all its attempts.
+// the last attempt, the error is saved, and the handler runs again with a *StepError and all its attempts. The
+// same holds for a step that the deadline or the cancellation of ctx has cut off, even the loser of a race.
 func Step[Value any](ctx context.Context, name string, work func(context.Context) (Value, error)) (Value, error) {
 	return StepWith(ctx, name, StepOptions{}, work)
 }
@@ -105,17 +106,24 @@ func (c *stepCall) runStep(ctx context.Context, name string, options StepOptions
 	if pause := (wait{Kind: WaitBackoff, Name: name}); a.isOpen(pause) {
 		return nil, c.addWait(pause)
 	}
-	if err := c.admit(name); err != nil {
+	err := c.admit(name)
+	if err == nil {
+		err = c.awaitSession()
+	}
+	if err != nil && !c.isCutOffBy(err) {
 		return nil, err
 	}
-	if err := c.awaitSession(); err != nil {
-		return nil, err
-	}
-	// After the deadline of the call, the work would fail at once, and spend a try.
-	if ctx.Err() == context.DeadlineExceeded {
+	// After the end of the call's context, the work would fail at once, and spend a try.
+	if c.isCutOffBy(ctx.Err()) {
 		return nil, c.noteCaught(name, time.Now(), Reason(ctx), options.Attempts > 0)
 	}
 	return c.try(ctx, name, options, work)
+}
+
+// isCutOffBy says whether this error of the step's context counts as an unsaved error of the step, even before its work
+// has begun. Beside other goroutines, a cancellation does not count, because it usually follows one of their outcomes.
+func (c *stepCall) isCutOffBy(err error) bool {
+	return err == context.DeadlineExceeded || err == context.Canceled && c.isAlone
 }
 
 // awaitSession blocks while the session is not confirmed, because the job may then have been cancelled or passed on

@@ -100,7 +100,7 @@ func (s *scope) newCall(ctx context.Context, goroutine string) *stepCall {
 		if s.forkedCalls > 0 {
 			path.noteRace()
 		}
-		c.isRepeated = !path.mayDiffer
+		c.isRepeated, c.isAlone = !path.mayDiffer, c.direct.scope == nil && !path.hasGoroutines
 	default:
 		s.hasForked, path.hasGoroutines = true, true
 		if s.callsAfterFork > 0 {

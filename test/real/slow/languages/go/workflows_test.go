@@ -120,6 +120,56 @@ func TestWorkflows(t *testing.T) {
 		equal(t, []any{job.State, tries.Load()}, []any{rs.Done, int64(3)})
 	})
 
+	run("a step that its caller has cut off does not run again after its fallback", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+		hang := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
+		cuts := map[string]workflow{
+			"a deadline": func(ctx context.Context) error {
+				ctx, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
+				defer cancel()
+				return step(ctx, "card", 0, hang)
+			},
+			"a cancellation during the work": func(ctx context.Context) error {
+				ctx, cancel := context.WithCancel(ctx)
+				defer cancel()
+				return step(ctx, "card", 0, func(ctx context.Context) error { cancel(); return hang(ctx) })
+			},
+			"a cancellation before the work": func(ctx context.Context) error {
+				ctx, cancel := context.WithCancel(ctx)
+				cancel()
+				return step(ctx, "card", 0, hang)
+			},
+		}
+		for title, cut := range cuts {
+			var runs, runOfInvoice atomic.Int64
+			job := ended(func(ctx context.Context) error {
+				runs.Add(1)
+				return orElse(cut, stepOf("invoice", 0, func(context.Context) error { runOfInvoice.Store(runs.Load()); return nil }))(ctx)
+			})
+			equal(t, []any{title, job.State, runOfInvoice.Load(), job.Meta["step!card"] != nil}, []any{title, rs.Done, int64(3), true})
+		}
+	})
+
+	run("a deadline that passes while a step waits for the replay counts as its error", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+		job := ended(func(ctx context.Context) error {
+			pack := stepOf("pack", 0, failing(nil))
+			if !rs.Saved(ctx, "pack") {
+				return inOrder(pack, func(ctx context.Context) error { return rs.Snooze(ctx, 0) })(ctx)
+			}
+			hasExpired := make(chan bool)
+			card := func(ctx context.Context) error {
+				ctx, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
+				defer cancel()
+				go func() { <-ctx.Done(); close(hasExpired) }()
+				return step(ctx, "card", 0, func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
+			}
+			return rs.Together(ctx, orElse(card, stepOf("invoice", 0, failing(nil))), func(ctx context.Context) error {
+				<-hasExpired
+				return pack(ctx)
+			})
+		})
+		equal(t, []any{job.State, job.Meta["step!card"] != nil, job.Meta["step:invoice"] != nil}, []any{rs.Done, true, true})
+	})
+
 	run("a step that fails because of a step within it takes that failure over", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
 		job := ended(func(ctx context.Context) error {
 			return step(ctx, "outer", 3, func(ctx context.Context) error { return step(ctx, "inner", 1, failing(io.EOF)) })
