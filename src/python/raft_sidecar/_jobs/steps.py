@@ -521,7 +521,7 @@ class Steps:
             "If some have taken the new path meanwhile, recognise them with `saved`. "
             "If the steps are the same, move the code whose result differs between runs into a step, "
             "or cancel the job. "
-            "Cancelling undoes no finished step, and unread messages then go to `on_unread` if that is set"
+            "Cancelling undoes no finished step, and reports the messages that the job has not read"
         )
         self.ending.hold(reason, stop.step or self._missing.first, advice)
 
