@@ -7,25 +7,31 @@ interface Failure {
   readonly hasFailureJob?: true | undefined
   readonly hasChildFailureJob?: true | undefined
   readonly isFailureUsed?: true | undefined
+  readonly isWorkDone?: true | undefined
+  readonly isChildWorkDone?: true | undefined
 }
 
 /**
- * Warns that the job's failure may have been compensated, such as by a refund, which a retry does not undo. Null if the
- * job shows no such risk.
+ * Warns that a retry repeats work that is done, or that the job's failure may have been compensated, such as by a
+ * refund. Null if the job shows no such risk.
  */
-export function retryRiskOf({ hasFailureJob, hasChildFailureJob, isFailureUsed }: Failure): string | null {
+export function retryRiskOf(job: Failure): string | null {
+  const { hasFailureJob, hasChildFailureJob, isFailureUsed, isWorkDone, isChildWorkDone } = job
+  const repeats = [isWorkDone && 'this job', isChildWorkDone && 'a failed child of this job']
+    .filter(Boolean)
+    .map((subject) => `The work of ${subject} was done, and only its result was refused. A retry repeats that work.`)
   const causes = [
     isFailureUsed && 'The parent of this job has ended or has used its failure, for example to refund an order.',
     hasFailureJob && 'For this job, onFailure has added a job, such as a refund.',
     hasChildFailureJob &&
       'For a failed child of this job, onFailure has added a job, such as a refund, or a deleted child may have had one.',
   ].filter(Boolean)
-  return causes.length === 0 ? null : `${causes.join(' ')} A retry does not undo that.`
+  return [...repeats, ...causes, ...(causes.length > 0 ? ['A retry does not undo that.'] : [])].join(' ') || null
 }
 
 /** Like `retryRiskOf`, for a number of jobs, such as "3 jobs". */
 export function retryRiskOfMany(jobs: string): string {
-  return `For ${jobs}, onFailure or a parent may have compensated the failure, such as by a refund. A retry does not undo that.`
+  return `For ${jobs}, a retry is risky. It repeats work that was done if only the result was refused. It does not undo what onFailure or a parent has done since, such as a refund.`
 }
 
 export const cancelUndoesNothing = 'Cancelling undoes no step, and runs neither a catch block nor onFailure.'

@@ -24,8 +24,8 @@ type JobFilter struct {
 	// HasFailureJob, if true, selects the failed jobs for which OnFailure has added a job. False selects all other
 	// jobs.
 	HasFailureJob *bool
-	// RetryRisk, if true, selects the jobs whose failure OnFailure or a parent may have compensated. False selects all
-	// other jobs.
+	// RetryRisk, if true, selects the jobs whose failure OnFailure or a parent may have compensated, and those with
+	// IsWorkDone or IsChildWorkDone. False selects all other jobs.
 	RetryRisk *bool
 	// Held, if true, selects the jobs whose workflow cannot continue, including those that are trying again right now.
 	// False selects all other jobs.

@@ -16,8 +16,8 @@ export function withFilters(command: Command): Command {
     .option('--no-waits-for-message', 'leave out the jobs that wait for a message')
     .option('--has-failure-job', 'only failed jobs for which onFailure has added a job')
     .option('--no-has-failure-job', 'leave out the failed jobs for which onFailure has added a job')
-    .option('--retry-risk', 'only jobs whose failure onFailure or a parent may have compensated')
-    .option('--no-retry-risk', 'leave out the jobs whose failure may have been compensated')
+    .option('--retry-risk', 'only jobs whose work is done, or whose failure may have been compensated')
+    .option('--no-retry-risk', 'leave out such jobs')
     .option('--held', 'only held jobs')
     .addOption(option('--from <time>', 'only jobs that got their state, or are due, at this time or later', parseTime))
     .addOption(

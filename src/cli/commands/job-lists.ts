@@ -118,8 +118,7 @@ export async function retry(client: Client, name: string, id: string | undefined
 }
 
 /**
- * Retries one job. If its failure may have been compensated, such as by a refund, a person must confirm first, and a
- * script gets a warning.
+ * Retries one job. If that is risky, such as after a refund, a person must confirm first, and a script gets a warning.
  */
 async function retryOne(queue: Queue, id: string, options: RetryOptions): Promise<JobCount> {
   const call = { timeoutMs: options.timeout }

@@ -49,7 +49,7 @@ interface Concerned {
   readonly filter?: Query
   /** Number of matching jobs that wait for a message. */
   readonly messageWaits?: number
-  /** Number of jobs whose failure may have been compensated. */
+  /** Number of jobs whose retry is risky. */
   readonly risky: number
   /** Number of jobs to cancel that have finished a step, if some are not in `seen`. */
   readonly withFinishedSteps?: number
@@ -121,7 +121,7 @@ interface RiskProps {
   readonly isRequired: boolean
 }
 
-/** The explicit choice that the retry of a compensated failure needs. */
+/** The explicit choice that a risky retry needs. */
 export function RiskChoice({ risk, count, isRequired }: RiskProps) {
   return (
     <>

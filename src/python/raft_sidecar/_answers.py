@@ -66,6 +66,8 @@ class JobInfo(Answer):
     has_failure_job: bool | None
     has_child_failure_job: bool | None
     is_failure_used: bool | None
+    is_work_done: bool | None
+    is_child_work_done: bool | None
     history: list[Answer]
     progress: Any
     meta: dict[str, Any] | None

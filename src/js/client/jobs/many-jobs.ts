@@ -45,7 +45,7 @@ export interface JobFilter {
   readonly hasFailureJob?: boolean
   /**
    * Whether the job's failure may have been compensated: by its `onFailure` job, by that of a failed descendant, or by
-   * its parent.
+   * its parent. A job is also risky if its work or a descendant's is done, and only the result was refused.
    */
   readonly retryRisk?: boolean
   /** Whether the job has finished a step, which cancelling does not undo. */

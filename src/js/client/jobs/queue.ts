@@ -120,7 +120,7 @@ export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, 
   /**
    * Gives a failed job all its attempts again. A job that pauses after a failed attempt gets its next one now. If the
    * job has `hasFailureJob`, `hasChildFailureJob` or `isFailureUsed`, its failure may have been compensated, which a
-   * retry does not undo.
+   * retry does not undo. With `isWorkDone` or `isChildWorkDone`, a retry repeats work.
    */
   retry(id: string, options?: CallOptions): Promise<{ readonly count: number }>
   /** Reads the counts and the settings of the queue. */

@@ -80,7 +80,7 @@ export function addOneJob(route: AddRoute, context: ApiContext): void {
       tag: 'jobs',
       summary: 'Try a failed job again',
       description:
-        'It gets all its attempts again, and goes to the end of its group. A job that is delayed after a failed attempt gets its next attempt now, and keeps its place. Read the job first: with `hasFailureJob`, `hasChildFailureJob` or `isFailureUsed`, its failure may have been compensated.',
+        'It gets all its attempts again, and goes to the end of its group. A job that is delayed after a failed attempt gets its next attempt now, and keeps its place. Read the job first: with `hasFailureJob`, `hasChildFailureJob` or `isFailureUsed`, its failure may have been compensated. With `isWorkDone` or `isChildWorkDone`, a retry repeats work.',
       query: WaitQuery,
       params,
       headers: proposalHeaders,

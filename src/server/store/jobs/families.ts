@@ -230,7 +230,7 @@ export class Families {
     return child?.details.parent?.family === family ? child : undefined
   }
 
-  /** Yields the failed children that may have an `onFailure` job, or have children. See retry-risks.ts. */
+  /** Yields the failed children that may be risky themselves, or have children. See retry-risks.ts. */
   *riskyChildrenOf(family: number | undefined): Generator<Job, void, undefined> {
     for (const child of family === undefined ? [] : this.#riskyChildren.from({ family, sequence: 0 })) {
       if (familyNumberOf(child) !== family) return

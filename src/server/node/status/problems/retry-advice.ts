@@ -15,7 +15,7 @@ export function retryAdvice({ name, failedChildrenOf, safeRetries, safeParentsIn
       `To try the ${safeParentsIn === undefined ? 'failed' : 'other'} jobs again, run ${retry(name)}.`,
     safeRetries === 'none' &&
       safeParentsIn === undefined &&
-      `No job of ${name} can be retried safely: onFailure or a parent may have compensated its failure, or its unique key is in use. ${settle}`,
+      `No job of ${name} can be retried safely: onFailure or a parent may have compensated its failure, or its unique key is in use. Or its work was done, and only its result was refused. ${settle}`,
     safeRetries === 'unknown' &&
       `The status cannot read this many failures, so it cannot tell whether a job of ${name} is safe to retry. \`raft-sidecar jobs ${name} --state failed --no-retry-risk\` lists those that are.`,
     failedChildrenOf !== undefined &&

@@ -1,4 +1,4 @@
-// What `retry` and `job` say about a failure that may have been compensated.
+// What `retry` and `job` say about a failure that may have been compensated, or whose work is done.
 
 import assert from 'node:assert/strict'
 import { it, type TestContext } from 'node:test'
@@ -27,7 +27,7 @@ async function assertRetryWarns(queue: string, id: string, risk: RegExp) {
   const version = async () => (await reached(queue, 'failed')).version
   const before = await version()
   assert.match(await ok('job', queue, id), risk)
-  assert.match((await run('retry', queue, id, '--no-retry-risk')).stderr, /does not undo that. Nothing was changed/)
+  assert.match((await run('retry', queue, id, '--no-retry-risk')).stderr, /(undo that|that work)\. Nothing was changed/)
   for (const agrees of [false, true]) {
     const questions: string[] = []
     const { exitCode, stderr } = await runAt(cluster().get('n1').apiUrl, ['retry', queue, id], {
@@ -80,6 +80,23 @@ it('`retry` by id names the risk of a child whose parent has used its failure, a
   await ok('send', 'caught', 'w', 'closed')
   await shows('ok')
   assert.equal((await reached('parcels', 'failed')).isFailureUsed, true)
+})
+
+it('`job`, `retry` and `status` say that a retry repeats work whose result was refused, also for a parent', async (t) => {
+  const client = createClient({ url: cluster().get('n1').apiUrl, onError: () => {} })
+  t.after(() => client.close())
+  const unsavable = () => new Set([1])
+  await work(t, 'unsaved', 'failed', unsavable)
+  await assertRetryWarns('unsaved', 'w', /The work of this job was done, and only its result was refused/)
+  await reached('unsaved', 'failed')
+  assert.doesNotMatch(await ok('job', 'unsaved', 'w'), /onFailure|undo/)
+  assert.match((await run('retry', 'unsaved', '--all')).stderr, /Nothing was changed.* only the result was refused/)
+  const advice = /No job of unsaved can be retried safely.* only its result was refused/
+  await until(async () => advice.test((await run('why')).stdout.replace(/\s+/g, ' ')))
+
+  client.queue('unsaved-parts').work(unsavable, { stopOnSignals: false, onError: () => {} })
+  await work(t, 'above', 'failed', (_, { children }) => children('parts', [{ queue: 'unsaved-parts', data: 1 }]))
+  await assertRetryWarns('above', 'w', /The work of a failed child of this job was done/)
 })
 
 it('every retry knows the risk of a job whose grandchild has an `onFailure` job', async (t) => {

@@ -132,7 +132,7 @@ it('`retry --all` asks a person about jobs with an `onFailure` job, and refuses 
     /^0 jobs of refunded.*`raft-sidecar jobs refunded --has-failure-job` lists/,
   )
   assert.deepEqual(questions, [
-    'For 1 job of refunded, onFailure or a parent may have compensated the failure, such as by a refund. A retry does not undo that. Continue?',
+    'For 1 job of refunded, a retry is risky. It repeats work that was done if only the result was refused. It does not undo what onFailure or a parent has done since, such as a refund. Continue?',
   ])
   assert.match((await answered(true)).stdout, /For 1 of them, onFailure has added a job/)
   await reached('refunded', 'failed')
