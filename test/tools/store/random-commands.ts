@@ -1,7 +1,7 @@
 // Random commands of the store, for properties and fuzzers. They use few names and the current tokens, so that
 // most of them have an effect.
 
-import { since } from '../../../src/common/cluster-version.ts'
+import { floorVersion, since } from '../../../src/common/cluster-version.ts'
 import { waitKinds } from '../../../src/common/workflow.ts'
 import type { Signature } from '../../../src/server/store/audit/signature.ts'
 import {
@@ -264,6 +264,8 @@ function finishOf(random: Random, store: StoreView, queue: string, { id, runs, d
     retryInMs: maybe(random, [null, 0, 100, 5000]),
     ...(store.version >= since.finishOptions &&
       random.pick([{}, {}, ...places, { deletes: true }, { trim: { count: 1, ageMs: 100 } }])),
+    // A node writes these while the cluster is still at the floor, where the previous release must ignore them too.
+    ...(store.version >= floorVersion && runs.token % 3 === 0 && { resetsAttempts: true, isWorkDone: true }),
   }
   if (store.version >= since.workflowVersions && random.chance(0.2)) {
     const held = { reason: random.pick(names), step: maybe(random, steps), forNewerWorker: random.chance(0.5) }

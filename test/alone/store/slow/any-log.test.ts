@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { newestVersion, since } from '../../../../src/common/cluster-version.ts'
+import { unreadQueue } from '../../../../src/common/workflow.ts'
 import { InvalidSnapshotError } from '../../../../src/server/base/errors.ts'
 import { storeCommandProblem } from '../../../../src/server/store/command.ts'
 import { jobStates } from '../../../../src/server/store/commands/job-changes.ts'
@@ -91,7 +92,8 @@ test('when workers finish what they get, no job stays open and nothing stays of 
         .flatMap(({ name, jobs }) =>
           states.flatMap((state) => jobs.byState[state].all().map((job) => ({ queue: name, job }))),
         )
-    for (const queue of ['q', 'r']) {
+    const names = ['q', 'r', unreadQueue]
+    for (const queue of names) {
       kit.run({ op: 'configure', queue, settings: { paused: false } })
       kit.run({ op: 'work', queue, session: 'last', slots: 1 })
     }
@@ -105,7 +107,7 @@ test('when workers finish what they get, no job stays open and nothing stays of 
     }
     assert.deepEqual(open(), [])
     if (kit.store.version < newestVersion) return
-    for (const queue of ['q', 'r']) kit.run({ op: 'delete-queue', queue })
+    for (const queue of names) kit.run({ op: 'delete-queue', queue })
     kit.end('last')
     kit.pass(hourMs)
     const { queues, families, links } = kit.store.copy().rows

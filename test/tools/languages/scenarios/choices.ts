@@ -70,7 +70,8 @@ export const choices: Scenarios = {
     await s.jobWhen('a', 'done')
     // Other scenarios share that queue.
     const jobs = await s.queue('list', { queue: 'raft-sidecar.unread', filter: { search: `"${s.name}"` } })
-    assertHas(jobs, [{ state: 'waiting', data: { queue: s.name, id: 'a', message: 'paid', value: 990 } }])
+    assertHas(jobs, [{ state: 'waiting' }])
+    assertHas(jobs[0].data, { queue: s.name, id: 'a', message: 'paid', value: 990 })
     assertHas(await s.queue('send', paid), { status: 'duplicate', unread: true })
   },
 

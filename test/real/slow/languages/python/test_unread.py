@@ -1,14 +1,12 @@
 """What `drain` does about the default queue of unread messages."""
 
-import unittest
-
-from support import until
+from support import Case, until
 
 from raft_sidecar import JobError
 from raft_sidecar.testing import start_sidecar
 
 
-class Unread(unittest.TestCase):
+class Unread(Case):
     def test_a_drain_leaves_unread_messages_in_their_default_queue_until_that_queue_has_a_worker(self):
         attempts = []
 
