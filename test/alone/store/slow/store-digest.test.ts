@@ -101,7 +101,8 @@ test('the order of keys, schedules and fields does not count', async () => {
 test('another digit in any kind of line of a snapshot gives another digest', async () => {
   const changedKinds = new Set<string>()
   const allKinds = new Set<string>()
-  for (let seed = 1; seed <= 12; seed++) {
+  // Some kinds of line are rare, and have a digit that can change in few stores.
+  for (let seed = 1; seed <= 12 || (seed <= 200 && changedKinds.size < allKinds.size); seed++) {
     const { store, index } = randomStore(seed)
     const text = await textOf(store)
     const digest = await digestOf(store)

@@ -71,7 +71,7 @@ export const choices: Scenarios = {
     // Other scenarios share that queue.
     const jobs = await s.queue('list', { queue: 'raft-sidecar.unread', filter: { search: `"${s.name}"` } })
     assertHas(jobs, [{ state: 'waiting' }])
-    assertHas(jobs[0].data, { queue: s.name, id: 'a', message: 'paid', value: 990 })
+    assertHas(Object(jobs)[0].data, { queue: s.name, id: 'a', message: 'paid', value: 990 })
     assertHas(await s.queue('send', paid), { status: 'duplicate', unread: true })
   },
 
