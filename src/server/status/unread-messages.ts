@@ -8,7 +8,7 @@ interface ShownQueue {
   readonly paused: boolean
 }
 
-/** Whether unread messages wait, and no worker takes them. An operator pauses the queue to keep them without a warning. */
+/** Whether unread messages wait without a worker. An operator pauses the queue to keep them without a warning. */
 export function hasUnreadMessages({ name, waitReason, paused }: ShownQueue): boolean {
   return name === unreadQueue && waitReason === 'no-workers' && !paused
 }

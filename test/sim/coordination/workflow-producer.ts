@@ -39,7 +39,7 @@ export class WorkflowProducer {
     }
   }
 
-  /** Sets `onUnread` on all queues but the first, also after a deletion, and clears the jobs of unread messages away. */
+  /** Sets `onUnread` on all queues but the first, also after a deletion, and clears unread messages away. */
   #commandForUnread(): TableCommand | undefined {
     const { model } = this.#stage
     if (!this.#random.chance(0.3)) return undefined
