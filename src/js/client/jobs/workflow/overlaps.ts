@@ -24,6 +24,10 @@ interface Failure {
    * no record. But the store then ends no wait, so the rest cannot wake up before that step has run again.
    */
   hasCatchBegun: boolean
+  /** Whether a call was made in the failure's own turn. Without one, as in `allSettled`, there may be no catch. */
+  hasCertainCatch: boolean
+  /** Whether a call of the rest has ended since, so that the rest may be awaiting something else. */
+  hasRestMoved: boolean
 }
 
 export interface OpenCall {
@@ -47,10 +51,12 @@ export class Overlaps {
   readonly #blocked = new Map<OpenCall, Deferred<void>>()
   /** What the outcome of this turn follows. Undefined in a turn without an outcome, such as that of a timer. */
   #cause: ReadonlySet<Failure> | undefined
+  readonly #failuresOfTurn: Failure[] = []
 
   opened(branch: Branch, isPause: boolean): OpenCall {
     const call = { branch, isPause, follows: this.#causeOf(branch) }
     this.#open.add(call)
+    for (const failure of this.#failuresOfTurn) failure.hasCertainCatch = true
     return call
   }
 
@@ -63,6 +69,7 @@ export class Overlaps {
   ended(call: OpenCall): void {
     this.#open.delete(call)
     if (this.#failures.length === 0) return
+    for (const failure of this.#failures) failure.hasRestMoved ||= !call.follows.has(failure)
     this.#setCause(call.follows)
     // The rest gets this turn to make its next call.
     if (this.#blocked.size > 0) afterTurn(() => this.#unblock())
@@ -71,9 +78,10 @@ export class Overlaps {
   /** Records that code in this branch gets an error in this turn, from a call that has ended or from `together`. */
   failed(branch: Branch): void {
     if (!this.#open.values().some((other) => other.branch.isWithin(branch))) return
-    const failure = { branch, hasCatchBegun: false }
+    const failure = { branch, hasCatchBegun: false, hasCertainCatch: false, hasRestMoved: false }
     this.#setCause(new Set(this.#causeOf(branch)).add(failure))
     this.#failures.push(failure)
+    this.#failuresOfTurn.push(failure)
   }
 
   /** Whether this new step is safe neither before nor after the open catch of another branch. */
@@ -108,15 +116,16 @@ export class Overlaps {
   }
 
   /**
-   * After a timer or a query, a call may belong to the catch or to the rest. It waits like the catch. If the catch is
-   * open already, the call counts as a rest that comes too late.
+   * After a timer or a query, a call may belong to the catch or to the rest. It waits like the catch. But if a certain
+   * catch is open already, the call counts as a rest that comes too late.
    */
   #causeOf(branch: Branch): ReadonlySet<Failure> {
     if (this.#failures.length === 0) return noFailures
     if (this.#cause !== undefined) return this.#cause
     const follows = new Set(this.#failures.filter((failure) => branch.isWithin(failure.branch)))
     for (const other of this.#open)
-      for (const failure of other.follows) if (follows.delete(failure)) failure.hasCatchBegun = true
+      for (const failure of other.follows)
+        if (failure.hasCertainCatch && failure.hasRestMoved && follows.delete(failure)) failure.hasCatchBegun = true
     this.#setCause(follows)
     return follows
   }
@@ -125,6 +134,7 @@ export class Overlaps {
     this.#cause = cause
     afterMicrotasks(() => {
       this.#cause = undefined
+      this.#failuresOfTurn.length = 0
     })
   }
 }

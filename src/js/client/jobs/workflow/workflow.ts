@@ -429,6 +429,7 @@ export class Workflow {
       this.#inProgress++
       // The call now also relies on the failures that the rest has had meanwhile.
       scope.undoable.clear()
+      if (!scope.isOnSavedPath) this.#followUnsavedErrors(scope, open.branch, name)
       return this.#isOver || this.#saveError ? this.#refuse() : this.#admitBesideOthers(name, scope, open)
     })
   }

@@ -201,3 +201,45 @@ test('a branch that awaits something else does not ship during the refund', asyn
   assert.match((await held()).reason, overlap)
   assert.deepEqual(effects, ['pack', 'refund'])
 })
+
+test('a catch that has waited does not refund if the other branch has had an unsaved error meanwhile', async (t) => {
+  const { queue, add, reaches } = start(t)
+  const { effects, callsOf } = shop()
+  let packings = 0
+  queue.work(async (_, context) => {
+    const { fail, act, step } = callsOf(context)
+    const check = fail('check')
+    const pack = () => check.catch(nextTurn).then(() => assert(packings++ > 0, 'busy'))
+    await Promise.all([check, step('pack', pack).then(() => act('ship'))]).catch(() => act('refund'))
+  })
+  await add()
+  assert.deepEqual([(await reaches('done')).attempts, effects], [2, ['ship', 'refund']])
+})
+
+const settledFailures: Record<string, (calls: Calls) => Promise<unknown>> = {
+  'allSettled has taken': ({ fail, slow }) => Promise.allSettled([fail('text'), slow('mail')]),
+  'was caught beside an open wait': ({ fail, act, waitFor }) => {
+    void waitFor('cancel', day)
+    return fail('card').catch(() => act('invoice'))
+  },
+}
+for (const [what, settle] of Object.entries(settledFailures)) {
+  test(`a failure that ${what} does not hold later branches that await something else`, async (t) => {
+    const { queue, add, reaches, errors } = start(t)
+    const { callsOf } = shop()
+    queue.work(async (_, context) => {
+      const calls = callsOf(context)
+      await settle(calls)
+      await calls.act('charge')
+      const parcel = (name: string) =>
+        calls
+          .act(`pack ${name}`)
+          .then(nextTurn)
+          .then(() => calls.act(`ship ${name}`))
+      await Promise.all(['a', 'b', 'c'].map(parcel))
+    })
+    await add()
+    await reaches('done')
+    assert.deepEqual(errors, [])
+  })
+}
