@@ -388,6 +388,7 @@ func (a *attempt) holdIfStalled(ctx context.Context, at stop) {
 			reason := fmt.Sprintf("the handler has %s without calling %q, which an earlier run has called%s", action, key.name, at.detail)
 			advice := "If the steps have changed, raise the worker's `Version`, and keep the old steps for older jobs. " +
 				"If some have taken the new path meanwhile, recognise them with `Saved`. " +
+				"If the job's data was edited, put the old data back. " +
 				"If the steps are the same, move the code whose result differs between runs into a step, or cancel the job. " +
 				"Cancelling undoes no finished step, and reports the messages that the job has not read"
 			if len(m.active) > 0 {

@@ -87,7 +87,8 @@ export async function editJob(
   const jobs = client.queue(queue)
   const before = data === undefined || keepSteps ? null : await jobs.get(id, { timeoutMs: timeout })
   const risk = keepSteps === undefined && before && startOverRiskOf(before)
-  if (risk) await requireConsent(risk, stepChoice, confirm)
+  const safeWay = confirm === null ? '' : ' To keep the finished steps, answer no, and add --keep-steps.'
+  if (risk) await requireConsent(risk + safeWay, stepChoice, confirm)
   const changes = { data: isTyped ? await read() : value, keepSteps: risk ? false : keepSteps, priority, delay, at }
   await jobs.update(id, given(changes), { timeoutMs: timeout }).catch((error) => throwWithFlags(error, stepChoice))
   return { json: { queue, id }, text: `Changed the job ${oneLine(id)} of ${queue}${clearedStepsText(before)}` }

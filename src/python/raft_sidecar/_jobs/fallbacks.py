@@ -45,6 +45,7 @@ class Fallbacks:
         failure = self._errors.failure_of(error)
         note = (
             f"\nThe handler has caught this error, but calls {dumps(name)} only when no attempt is left. "
+            "It then gets a JobError, so catch that beside your own class. "
             "To call it sooner, give the step `attempts`."
         )
         failure.fields["error"] = failure.fields["error"][: MAX_ERROR_LENGTH - len(note)] + note

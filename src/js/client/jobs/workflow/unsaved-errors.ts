@@ -47,6 +47,7 @@ export function failureBeforeFallback({ step, error, call }: RefusedFallback): F
   const failure = failureOf(error)
   const note =
     `\nThe handler has caught this error, but calls ${JSON.stringify(call)} only when no attempt is left. ` +
+    'It then gets a JobError with the same name and code, and not your own class. ' +
     'To call it sooner, give the step `attempts`.'
   return { ...failure, error: failure.error.slice(0, maxErrorLength - note.length) + note, step }
 }
