@@ -1,6 +1,7 @@
 // Counts what a store holds, by walking its rows. It trusts no counter of the store, apart from the size of the whole.
 
-import { maxAwaitedMessages, maxHoldReasonLength, maxWaits } from '../../../../src/common/workflow.ts'
+import { since } from '../../../../src/common/cluster-version.ts'
+import { maxAwaitedMessages, maxHoldReasonLength, maxWaits, unreadQueue } from '../../../../src/common/workflow.ts'
 import { maxKeyBytes } from '../../../../src/server/store/command.ts'
 import { limits } from '../../../../src/server/store/commands/limits.ts'
 import { type Details, type Job, maxHistory } from '../../../../src/server/store/jobs/job.ts'
@@ -46,7 +47,8 @@ export function censusOf(store: Store, bound: 'least' | 'most'): ReadonlyMap<Mea
   const note = (measure: Measure, value = 0) => census.set(measure, Math.max(census.get(measure) ?? 0, value))
   const { rows, values, idempotencyKeys } = store.copy()
   note('bytes in the store', store.sizeBytes)
-  note('queues', rows.queues.length)
+  const isCounted = (name: string) => name !== unreadQueue || store.version < since.unreadQueue
+  note('queues', rows.queues.filter(({ head }) => isCounted(head.name)).length)
   note('schedules', rows.schedules.length)
   note('sessions', rows.sessions.length)
   note('holders and waiters of locks', [...rows.claims].length)

@@ -39,12 +39,12 @@ test('the stores of all releases pass the check, and so do random ones', async (
 
 test('each kind of line is refused with a head of another shape, or without the value that it needs', async () => {
   const lines = new Map(released.flatMap((text) => text.match(/^\w .*/gm) ?? []).map((line) => [line[0], line]))
-  assert.equal([...lines.keys()].sort().join(''), 'abcdefgijklmnpqrux')
+  assert.equal([...lines.keys()].sort().join(''), 'abcdefgijklmnopqrux')
   for (const [kind = '', line] of lines) {
     const wrong = [line.replace(/ [^\t]*/, ' true'), ...('acijm'.includes(kind) ? [line.replace(/\t.*/, '')] : [])]
     for (const each of wrong) await assert.rejects(check(storeOf(each)), InvalidSnapshotError, each)
   }
-  for (const kind of 'ahostvwyz?') await assert.rejects(check(storeOf(`${kind} true`)), InvalidSnapshotError, kind)
+  for (const kind of 'ahstvwyz?') await assert.rejects(check(storeOf(`${kind} true`)), InvalidSnapshotError, kind)
 })
 
 test('the check keeps no line, so only loading finds a key that is there twice', async () => {

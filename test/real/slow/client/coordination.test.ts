@@ -148,7 +148,9 @@ test('an outcome that can never be stored fails its job at once with the cause, 
   }
   assert.equal(await queue.result(String(cases.length)), null)
   await queue.pause()
-  assert.deepEqual([await queue.retry('0'), await queue.retryAll()], [{ count: 1 }, { count: cases.length - 1 }])
+  await assert.rejects(queue.retryAll(), { code: 'retry-risk' })
+  const retries = [await queue.retry('0'), await queue.retryAll({ retryRisk: true })]
+  assert.deepEqual(retries, [{ count: 1 }, { count: cases.length - 1 }])
 })
 
 test('an invalid `retryIn` leaves the error of the handler, and the pause of the queue', async (t) => {
