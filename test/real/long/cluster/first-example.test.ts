@@ -50,7 +50,7 @@ test('a reader proposes a command, sees it on another server, and finds a new le
   const directory = await newProject(t)
   const terminal = startDev(firstExample.start.replace('npx ', ''), directory)
   try {
-    const places = await terminal.places('Ready')
+    const places = await terminal.places('Ctrl-C ends everything')
     await followFirstExample((command) => type(command, directory, places))
   } finally {
     await terminal.stop()
