@@ -3,6 +3,9 @@
 // reserve is deleted, to make room for the next segment, a snapshot and the compaction after it. Writes that the node
 // cannot do without are repeated until they succeed. This class also removes files that are not needed.
 //
+// An error of the reserve's own file never stops the node. A script may have deleted that file together with the log,
+// and only a running node can put the log back.
+//
 // A snapshot that does not fit does not make the disk full: the log may still have room for many writes, and deletes
 // make the next snapshot smaller.
 //
@@ -13,7 +16,7 @@ import { StorageFullError } from '../../base/errors.ts'
 import { finishRemoval, type HeldFile } from '../../base/large-files.ts'
 import { Sleeper } from '../../base/sleeper.ts'
 import type { Disk } from './disk.ts'
-import { createDurably, fileSize, isDiskFull, temporaryEnding, unlessMissing } from './disk.ts'
+import { createTemporary, fileSize, isDiskFull, temporaryEnding, unlessMissing } from './disk.ts'
 
 export const reserveName = 'reserve'
 
@@ -412,22 +415,32 @@ export class Space {
     }
     if (isCancelled()) return
     this.#besideBytes = besideBytes
-    this.#restoreMs = retryMs
+    this.#restoreMs = this.#missingBytes === 0 ? retryMs : Math.min(2 * this.#restoreMs, maxRetryMs)
     this.#patience = 0
     this.#set(false)
   }
 
+  /** Leaves the reserve missing after an error of its file, unless the disk is full or the room is needed. */
   async #createReserve(isCancelled: () => boolean): Promise<void> {
     const { disk, directory, reserveBytes } = this.#options
     const noise = incompressible(chunkBytes)
-    await createDurably(disk, directory, reserveName, async (file) => {
-      for (let from = 0; from < reserveBytes; from += chunkBytes) {
-        if (from > 0 && !isCancelled()) await this.#sleeper.sleep(pauseMs)
-        if (isCancelled()) throw cancellation
-        file.write(noise.subarray(0, Math.min(chunkBytes, reserveBytes - from)), from)
-        await file.sync()
-      }
-    })
+    const path = `${directory}/${reserveName}`
+    try {
+      await createTemporary(disk, path + temporaryEnding, async (file) => {
+        for (let from = 0; from < reserveBytes; from += chunkBytes) {
+          if (from > 0 && !isCancelled()) await this.#sleeper.sleep(pauseMs)
+          if (isCancelled()) throw cancellation
+          file.write(noise.subarray(0, Math.min(chunkBytes, reserveBytes - from)), from)
+          await file.sync()
+        }
+      })
+      await disk.rename(path + temporaryEnding, path)
+    } catch (error) {
+      if (error === cancellation || isDiskFull(error)) throw error
+      return
+    }
+    // This error does stop the node, because the directory also holds the names of the log's files.
+    await disk.syncDirectory(directory)
     this.#missingBytes = 0
   }
 }

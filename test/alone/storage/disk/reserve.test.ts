@@ -297,8 +297,26 @@ test('the reserve is tried less and less often when the disk reports more room t
   assert(machine.files().has(path))
 })
 
-test('a disk error while the reserve is being created is reported', async () => {
-  for (const kind of ['write', 'sync', 'rename', 'syncDirectory', 'room'] as const) {
+for (const [kind, code] of [
+  ['rename', 'ENOENT'],
+  ['rename', 'EIO'],
+  ['write', 'EIO'],
+  ['sync', 'EIO'],
+] as const)
+  test(`${code} at the ${kind} of the reserve neither stops the node nor fills the disk, and the reserve follows later`, async () => {
+    const machine = new MemoryDisk()
+    let errors = 0
+    machine.before = (operation) => {
+      if (operation.kind === kind && isOfReserve(operation) && ++errors <= 3)
+        throw systemError(code, 'it is gone', operation.path)
+    }
+    const { failures, changes, delays, time } = await openSpace(machine, { reserveBytes: 1 })
+    await fireTimersUntil(time, () => machine.files().has(path))
+    assert.deepEqual([failures, changes, delays], [[], [], [1000, 2000, 4000]])
+  })
+
+test('an error of the directory while the reserve is being created is reported', async () => {
+  for (const kind of ['syncDirectory', 'room'] as const) {
     const machine = new MemoryDisk()
     machine.put(path, Buffer.alloc(1))
     const { space, failures, time } = await openSpace(machine, { reserveBytes: 1 })
