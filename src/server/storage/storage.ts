@@ -131,7 +131,7 @@ export async function openStorage(options: StorageOptions): Promise<DurableStora
     }
     const storage = new DurableStorage(options, opened, { background, space, past, log, snapshots })
     failures.report = (error) => storage.fail(error)
-    if (guard) await guard.start()
+    if (guard) await guard.start(space)
     log.start()
     space.start()
     return storage

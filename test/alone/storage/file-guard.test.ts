@@ -9,6 +9,7 @@ import {
   readListenerPlace,
 } from '../../../src/server/storage/small-files/listener-file.ts'
 import { losesEverything, MemoryDisk, systemError } from '../../tools/storage/memory-disk.ts'
+import { fireTimersUntil } from '../../tools/storage/pace.ts'
 import {
   acceptsStore,
   directory,
@@ -28,9 +29,15 @@ import {
 
 const vote = { currentTerm: 1, votedFor: 'n1' }
 
-async function openGuarded(disk: MemoryDisk, options = {}) {
+async function openGuarded(disk: MemoryDisk, options = {}, openFileLimit = 1024) {
   const timers = { 2000: new ManualTime(), 30000: new ManualTime(), 86400000: new ManualTime() }
-  const seen = { putBack: [] as string[], lost: [] as string[], isOwner: true, descriptors: 0 }
+  const seen = {
+    putBack: [] as string[],
+    lost: [] as string[],
+    isOwner: true,
+    descriptors: 0,
+    inspectionError: null as Error | null,
+  }
   const mount = disk.mount()
   const guard = new FileGuard({
     disk: {
@@ -43,13 +50,22 @@ async function openGuarded(disk: MemoryDisk, options = {}) {
       async open(path, mode) {
         const file = await mount.open(path, mode)
         const close = file.close.bind(file)
+        const inspect = file.inspect.bind(file)
         seen.descriptors++
-        return Object.assign(file, { close: () => close().then(() => void seen.descriptors--) })
+        return Object.assign(file, {
+          close: () => close().then(() => void seen.descriptors--),
+          async inspect(path: string) {
+            const found = await inspect(path)
+            if (!found.hasName && seen.inspectionError) throw seen.inspectionError
+            return found
+          },
+        })
       },
     },
     directory,
     after: (delayMs, run) => timers[delayMs].after(delayMs, run),
     isOwner: async () => seen.isOwner,
+    openFileLimit: () => openFileLimit,
     onPutBack: (path) => seen.putBack.push(path),
     onLost: (path) => seen.lost.push(path),
   })
@@ -312,6 +328,40 @@ test('saves wait while the copy fails, and continue once it succeeds', async () 
   assert.equal(await isPending(failedRead), false)
   await Promise.all([saved, failedRead])
   await assertSurvivesPowerCut(disk, 13)
+})
+
+test('a deleted segment gets the room of the reserve on a nearly full disk', async () => {
+  const { disk, paths, save, pass, guard, time, storage } = await filled({ reserveBytes: 64 * 1024 })
+  await fireTimersUntil(time, () => disk.files().has(`${directory}/reserve`))
+  disk.take(paths.openSegment)
+  disk.before = ({ kind, path }) => {
+    if (kind === 'write' && path.endsWith('.copy.tmp') && disk.files().has(`${directory}/reserve`))
+      throw systemError('ENOSPC', 'no space left', path)
+  }
+  await pass(2000)
+  await runTurnsUntil(() => disk.files().has(paths.openSegment))
+  await save(entries(13, 13, 1))
+  assert.equal(guard.lost, null)
+  await fireTimersUntil(time, () => !storage.isFull)
+  await assertSurvivesPowerCut(disk, 13)
+})
+
+test('a file for which NFS answers ESTALE counts as deleted', async () => {
+  const { disk, paths, pass, seen } = await filled()
+  disk.take(paths.oldSegment)
+  seen.inspectionError = systemError('ESTALE', 'stale file handle', paths.oldSegment)
+  await pass(30_000)
+  assert.ok(seen.putBack.includes(paths.oldSegment))
+})
+
+test('a low limit of open files lowers the number of segments that are held open', async () => {
+  const { disk, save, storage } = await filled()
+  for (const each of entries(13, 100, 1, 3000)) await save([each])
+  await storage.close()
+  const { seen, pass, storage: reopened } = await openGuarded(disk, {}, 160)
+  assert.equal((await readAll(reopened)).length, 100)
+  await pass(30_000)
+  assert.ok(seen.descriptors <= 26, `${seen.descriptors} descriptors`)
 })
 
 test('a directory that another process owns is left alone', async () => {

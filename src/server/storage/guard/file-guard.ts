@@ -11,11 +11,13 @@ import type { FileAccidents, LostFile } from '../../node/ports.ts'
 import {
   type Disk,
   type DiskFile,
+  isDiskFull,
   type OpenMode,
   temporaryEnding,
   unlessMissing,
   type WatchedDisk,
 } from '../disk/disk.ts'
+import type { Space } from '../disk/space.ts'
 import { segmentNumber } from '../log/segment.ts'
 import { cursorName } from '../small-files/cursor.ts'
 import { knownPeersName } from '../small-files/known-peers.ts'
@@ -31,6 +33,8 @@ const checkAllMs = 30_000
 const warnMs = 24 * 60 * 60 * 1000
 /** Beyond this many segments, the older ones are not held open. Their loss is noticed, but cannot be repaired. */
 const maxHeldSegments = 64
+/** The share of the file descriptors that held segments may use. The listeners of the API take five eighths. */
+const descriptorShare = 1 / 8
 /**
  * A script that deletes files may also delete the incomplete copy, several times in a row. Giving up stops all writes
  * until the next check of all files, so only a script that never ends should reach this limit.
@@ -46,6 +50,8 @@ export interface GuardOptions {
   readonly after: (delayMs: number, run: () => void) => () => void
   /** Whether this process still has the lock of the directory. Otherwise the files there belong to another process. */
   readonly isOwner: () => Promise<boolean>
+  /** The number of files that this process may have open. Default: no limit. */
+  readonly openFileLimit?: () => number
   readonly onPutBack: (path: string) => void
   readonly onLost: (path: string, why: string) => void
 }
@@ -74,6 +80,7 @@ export class FileGuard implements FileAccidents {
   /** The number of files with a writer that are being copied. */
   #copies = 0
   #writtenChecks = 0
+  #space: Pick<Space, 'noRoomFor' | 'freed'> | undefined
   #waiting: (() => void)[] = []
   #state: 'opening' | 'guarding' | 'closed' = 'opening'
 
@@ -103,8 +110,9 @@ export class FileGuard implements FileAccidents {
   }
 
   /** Holds the files that the start of the node has not opened, and begins the regular checks. */
-  async start(): Promise<void> {
+  async start(space: Pick<Space, 'noRoomFor' | 'freed'>): Promise<void> {
     const { disk, directory } = this.#options
+    this.#space = space
     for (const name of await disk.list(directory)) {
       const path = `${directory}/${name}`
       if (isNeeded(name) && !this.#entries.has(path)) await this.#hold(path)
@@ -249,7 +257,8 @@ export class FileGuard implements FileAccidents {
   async #limitDescriptors(): Promise<void> {
     const isHeldSegment = ({ path, file }: Entry) => file !== null && segmentNumber(this.#nameOf(path)) !== null
     const held = [...this.#entries.values()].filter(isHeldSegment).sort((a, b) => (a.path < b.path ? -1 : 1))
-    for (const entry of held.slice(0, -maxHeldSegments))
+    const limit = this.#options.openFileLimit?.() ?? Number.POSITIVE_INFINITY
+    for (const entry of held.slice(0, -Math.min(maxHeldSegments, Math.ceil(descriptorShare * limit))))
       await this.#inTurn(entry, async () => {
         await this.#repair(entry)
         const { file } = entry
@@ -295,8 +304,9 @@ export class FileGuard implements FileAccidents {
   async #repair(entry: Entry): Promise<void> {
     if (this.#state !== 'guarding' || !this.#isGuarded(entry) || entry.loss === 'destroyed') return
     const wasLost = entry.loss !== null
-    // A check that fails proves nothing. If the disk is broken, the next write finds out.
-    const finding = await this.#look(entry).catch(() => 'in place')
+    // A check that fails proves nothing. If the disk is broken, the next write finds out. But NFS answers ESTALE for
+    // a file that another client has deleted.
+    const finding = await this.#look(entry).catch((error) => (hasCode(error, 'ESTALE') ? 'nameless' : 'in place'))
     // An operator may have moved a lost file back. It is copied all the same, because that name may not be durable.
     if (finding === 'in place' && !wasLost) return
     if (finding === 'shortened' || entry.file === null) this.#setLoss(entry, 'destroyed', 'It cannot be copied back')
@@ -315,6 +325,7 @@ export class FileGuard implements FileAccidents {
   async #putBack(entry: Entry, file: GuardedFile): Promise<void> {
     const { disk, directory, isOwner, after, onPutBack } = this.#options
     const holdsSyncs = Number(file.hasWriter || segmentNumber(this.#nameOf(entry.path)) !== null)
+    const wasLost = entry.loss !== null
     this.#copies += holdsSyncs
     try {
       for (let attempt = 1, isBack = false; !isBack; attempt++) {
@@ -325,6 +336,7 @@ export class FileGuard implements FileAccidents {
         )
       }
       this.#setLoss(entry, null)
+      if (wasLost) this.#space?.freed()
       this.putBack = entry.path
       this.#cancelTimers.get('warning')?.()
       const endWarning = () => {
@@ -334,10 +346,18 @@ export class FileGuard implements FileAccidents {
       onPutBack(entry.path)
     } catch (error) {
       this.#setLoss(entry, error instanceof ShortenedError ? 'destroyed' : 'not-copied', messageOf(error))
+      // The reserve is deleted on a disk whose syncs wait for this copy, so the copy ends first.
+      if (isDiskFull(error)) void this.#makeRoom(entry, file.sizeBytes, wasLost)
     } finally {
       this.#copies -= holdsSyncs
       this.#changed()
     }
+  }
+
+  /** Frees the past segments and the reserve. After the first failure, it tries the copy again at once. */
+  async #makeRoom(entry: Entry, bytes: number, wasLost: boolean): Promise<void> {
+    await this.#space?.noRoomFor(bytes)
+    if (!wasLost) await this.#check(entry)
   }
 
   #setLoss(entry: Entry, loss: Entry['loss'], why = ''): void {
