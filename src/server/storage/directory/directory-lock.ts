@@ -257,7 +257,13 @@ async function describeSelf(): Promise<LockOwner> {
 }
 
 export async function readBootId(): Promise<string> {
-  return (await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim()
+  const path = '/proc/sys/kernel/random/boot_id'
+  const text = await readIfThere(path)
+  if (text !== null) return text.trim()
+  throw new FatalError(
+    exitCodes.configuration,
+    `Cannot tell whether another process holds the data directory: ${path} is hidden. Remove ProcSubset= from the unit, or mount all of /proc.`,
+  )
 }
 
 function pidNamespace(): Promise<string> {

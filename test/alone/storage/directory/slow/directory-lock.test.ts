@@ -169,6 +169,17 @@ describe('an owner whose process cannot be seen', { concurrency: true }, () => {
     assert.match(String(stdout), new RegExp(`^refused ${exitCodes.temporaryFailure} .*process ${child.pid} `))
   })
 
+  test('a /proc without the boot id is a wrong setting, and the message names ProcSubset', async (t) => {
+    const hiding = ['--mount', 'sh', '-c', 'mount -t proc -o subset=pid proc /proc && exec "$@"', 'sh']
+    const command = [...hiding, process.execPath, program, await temporaryDirectory(t)]
+    const { status, stdout, stderr } = spawnSync('unshare', command, { timeout: 60_000 })
+    if (!stdout.length) {
+      t.skip(`Needs root and a /proc that hides processes: ${status} ${stderr}`)
+      return
+    }
+    assert.match(String(stdout), new RegExp(`^refused ${exitCodes.configuration} .*ProcSubset=`))
+  })
+
   test('an owner of an earlier boot counts as dead', async (t) => {
     const directory = await temporaryDirectory(t)
     const { child, said } = start(t, directory)
