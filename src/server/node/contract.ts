@@ -370,9 +370,10 @@ export interface Node {
   noteLocalRead(): void
   /**
    * Transfers leadership to this voter. When `to` is null, it chooses a voter with a long log, if possible one whose
-   * application works. Resolves with the new leader. Rejects with TransferError.
+   * application works. Resolves with the new leader. Rejects with TransferError, also if another member than `to` has
+   * taken over. Once `signal` has aborted, no handover begins.
    */
-  transferLeadership(to: string | null, timeoutMs: number): Promise<LeaderView>
+  transferLeadership(to: string | null, timeoutMs: number, signal?: AbortSignal): Promise<LeaderView>
   /**
    * Changes the members through the leader, and resolves when the change is committed. A dry run makes all checks and
    * changes nothing. Rejects with MembershipError.

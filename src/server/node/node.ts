@@ -160,7 +160,8 @@ export function createNode(options: NodeOptions): RaftNode {
     leader: () => core.leader(),
     holdsQuorum: () => core.holdsQuorum(),
     subscribe: (changed) => parts.events.subscribe(changed),
-    transferLeadership: (to, timeoutMs) => transferLeadership(core, parts.events, parts.usefulLeader, to, timeoutMs),
+    transferLeadership: (to, timeoutMs, signal) =>
+      transferLeadership(core, parts.events, parts.usefulLeader, { to, timeoutMs, signal }),
     async changeMembers(change, timeoutMs, isDryRun) {
       if (core.state !== 'running')
         throw new MembershipError('shutting-down', `Cannot change the members: ${id} is shutting down`)

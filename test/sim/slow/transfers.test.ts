@@ -48,3 +48,31 @@ test('a transfer to a voter that stays behind fails with the lag, and never begi
     scene.run(10_000)
     assert.equal(scene.leader, leader)
   }))
+
+test('a waiting transfer never begins after its caller has left', () =>
+  Scene.play({ ...calmProfile(3), seed: testSeed }, (scene) => {
+    const { leader, behind } = withVoterBehind(scene)
+    const caller = new AbortController()
+    const failure = leader.node?.transferLeadership(behind.id, 20_000, caller.signal).catch((error) => error)
+    scene.run(1000)
+    caller.abort()
+    behind.switchOn()
+    behind.start()
+    scene.run(20_000)
+    assert.deepEqual([scene.result(failure).code, scene.leader], ['transfer-failed', leader])
+  }))
+
+test('after a transfer in an idle cluster, the new leader counts no earlier lag for any member', () =>
+  Scene.play({ ...calmProfile(3), seed: testSeed }, (scene) => {
+    const leader = scene.untilManaged()
+    scene.run(60_000)
+    const transfer = leader.node?.transferLeadership(null, 5000)
+    let longestLagMs = 0
+    for (let passedMs = 0; passedMs < 500; passedMs++) {
+      scene.run(1)
+      for (const { lagMs } of scene.leader?.node?.status().members ?? [])
+        longestLagMs = Math.max(longestLagMs, lagMs ?? 0)
+    }
+    assert.notEqual(scene.result(transfer)?.id, leader.id)
+    assert.ok(longestLagMs < 5000, `${longestLagMs} ms`)
+  }))

@@ -2,6 +2,7 @@
 
 import { type Static, Type } from 'typebox'
 import { readParameters } from '../bodies/body.ts'
+import { endOf } from '../http/event-stream.ts'
 import { beginCall } from '../http/min-index.ts'
 import { Refusal } from '../http/problem.ts'
 import { type AddRoute, json } from '../http/route.ts'
@@ -74,12 +75,13 @@ export function addTransfer(route: AddRoute, context: ApiContext): void {
       answers: { 200: json('The new leader', TransferResponse) },
       problems: ['not-leader', 'unknown-member', 'transfer-failed', 'unsupported-media-type', 'too-many-proposals'],
     },
-    async (request) => {
+    async (request, reply) => {
       const leftMs = await beginCall(node, request)
       const form = '{"to":"n2"}. Without `to`, the node chooses the new leader'
       const { to = null } = await readParameters(request, context, TransferRequest, form)
       const action = ['transfer-leadership', to ?? 'any voter'] as const
-      const leader = await recordAction(context, request, action, () => node.transferLeadership(to, leftMs))
+      const ended = endOf(context, reply.raw)
+      const leader = await recordAction(context, request, action, () => node.transferLeadership(to, leftMs, ended))
       return { leader } satisfies TransferResponse
     },
   )

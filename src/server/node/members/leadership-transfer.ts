@@ -13,13 +13,20 @@ type Uses = CoreWith<'enqueue' | 'leader' | 'members' | 'raft' | 'state', 'clock
 /** How often a transfer looks whether its voter has caught up. */
 const pollMs = 50
 
-/** `to` is a name, or null. Resolves with the new leader. Rejects with TransferError. */
+interface TransferRequest {
+  /** The name of a voter, or null for any. */
+  readonly to: string | null
+  readonly timeoutMs: number
+  /** Ends the wait for a voter that is behind. A handover that has begun goes on. */
+  readonly signal: AbortSignal | undefined
+}
+
+/** Resolves with the new leader. Rejects with TransferError. */
 export async function transferLeadership(
   core: Uses,
   events: Events,
   usefulLeader: { successor(): NodeId | null },
-  to: string | null,
-  timeoutMs: number,
+  { to, timeoutMs, signal }: TransferRequest,
 ): Promise<LeaderView> {
   const own = nodeName(core.options.id)
   if (core.state !== 'running') throw cannot('shutting-down', `${own} is shutting down`)
@@ -39,12 +46,15 @@ export async function transferLeadership(
   let cancel = () => {}
   // Writes pause until the voter has the whole log. So a voter that is far behind first catches up while they go on.
   const begin = () => {
+    if (signal?.aborted) return
     if (target !== undefined && lagOf(core, target.id) !== null) cancel = core.options.clock.after(pollMs, begin)
     else core.enqueue({ type: 'transferLeadership', to: target?.id ?? usefulLeader.successor() })
   }
   begin()
   const next = await other
   cancel()
+  if (next !== null && to !== null && next.id !== to)
+    throw cannot('transfer-failed', `${next.id} has become the leader instead of ${to}. Send the request to ${next.id}`)
   if (next !== null) return next
   const lag = target === undefined ? null : lagOf(core, target.id)
   throw cannot('transfer-failed', `no other member took over within ${timeoutMs} ms${lag === null ? '' : `. ${lag}`}`)

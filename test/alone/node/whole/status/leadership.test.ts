@@ -86,6 +86,15 @@ test('leadership is transferred to the named voter, and the answer names the new
   assert.equal(moved.value?.id, 'n2')
 })
 
+test('a transfer fails if another member than the named one becomes the leader', async () => {
+  const kit = await leader()
+  const moved = watch(kit.node.transferLeadership('n3', timeoutMs))
+  await kit.settle()
+  await kit.receive(appendEntries({ from: 'n2', term: 2, prev: { term: 1, index: 1 }, entries: logOf([2], 2) }))
+  assert.equal(Object(moved.error).code, 'transfer-failed')
+  assert.match(String(moved.error), /n2 has become the leader instead of n3/)
+})
+
 test('a transfer fails on a follower, to a member without a vote, and when it takes too long', async () => {
   const other = await follower()
   const refusals = [watch(other.node.transferLeadership(null, timeoutMs))]
