@@ -134,7 +134,8 @@ function messageOf(error: SidecarError, { api, instance }: SidecarPlace): string
     const reason = cause instanceof Error && 'code' in cause ? ` (${cause.code})` : ''
     // The port for peers closes the connection of a client without an answer.
     const port = code === 'no-answer' ? " It needs the API's port, not the port for peers" : ''
-    const help = instance === null ? `is it running, and is --api right?${port}` : serviceAdvice(instance)
+    const frozen = code === 'no-answer' ? '. A node also answers nothing while its file system is frozen' : ''
+    const help = (instance === null ? `is it running, and is --api right?${port}` : serviceAdvice(instance)) + frozen
     const advice = outcome === 'unknown' ? 'the command may still be committed' : help
     const what = code === 'unreachable' && api !== null ? 'the connection failed' : message
     return `Cannot reach the sidecar${api === null ? '' : ` at ${api}`}: ${what}${reason}; ${advice}`

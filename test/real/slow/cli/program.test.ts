@@ -694,7 +694,9 @@ describe('errors', () => {
     const proposal = await run(['propose', '1', ...quick], () => null)
     assert.equal(proposal.exitCode, 3)
     assert.match(proposal.stderr, /; the command may still be committed\n$/)
-    assert.equal((await run(['get', 'k', ...quick], () => null)).exitCode, 5)
+    const read = await run(['get', 'k', ...quick], () => null)
+    assert.equal(read.exitCode, 5)
+    assert.match(read.stderr, /answers nothing while its file system is frozen\n$/)
   })
 
   it('an invalid setting gives exit code 78', async () => {
