@@ -123,11 +123,30 @@ test('a node leaves a directory alone that another process has taken over', asyn
   await release()
 })
 
-test('a node waits while its copy does not fit on the disk, and then continues', {
+test('a node frees its reserve for a copy that does not fit on the disk', { skip: whyNoLoopDisk() }, async (t) => {
+  const disk = await LoopDisk.make(t, 16)
+  const settings = { DATA_DIR: join(disk.path, 'data'), SEGMENT_BYTES: '1MiB', DISK_RESERVE_BYTES: '4MiB' }
+  const scene = await Scene.start(t, 1, settings)
+  const node = scene.cluster.get('n1')
+  await scene.writeSome(node, 3)
+  await until('the reserve', () => filesOf(node, 'reserve').length > 0)
+  await disk.fill(200_000)
+  const [segment] = filesOf(node, '.segment') as [string]
+  accidents.deleted(segment)
+  await until('the segment to be back', () => filesOf(node, '.segment').includes(segment))
+  await disk.empty()
+  await scene.restart([node], 'SIGKILL')
+  await scene.assertKeys()
+  await scene.assertCommands()
+  await scene.cluster.end()
+})
+
+test('a node without a reserve waits while its copy does not fit on the disk, and then continues', {
   skip: whyNoLoopDisk(),
 }, async (t) => {
   const disk = await LoopDisk.make(t, 16)
-  const scene = await Scene.start(t, 1, { DATA_DIR: join(disk.path, 'data'), SEGMENT_BYTES: '1MiB' })
+  const settings = { DATA_DIR: join(disk.path, 'data'), SEGMENT_BYTES: '1MiB', DISK_RESERVE_BYTES: '0' }
+  const scene = await Scene.start(t, 1, settings)
   const node = scene.cluster.get('n1')
   await scene.writeSome(node, 3)
   await disk.fill(200_000)
