@@ -10,11 +10,16 @@ const installerForms: Readonly<Record<string, string>> = {
 
 /** Matches a data-replacing command in a message. A command with a path is left out: the installer finds the files. */
 const command = /`raft-sidecar (reset --undo|reset|restore|recover)(?=`| --)/g
+/** Matches the recovery from an old directory, of which the installer needs only the name. */
+const undoCommand = /`raft-sidecar recover [^`]*\/(old-\w+)'? --replace/g
 
 /** Rewrites the commands in `advice` as installer commands, if the node runs as raft-sidecar@`service`. */
 export function forService(advice: string, service: string | null): string {
   if (service === null) return advice
-  return advice.replace(command, (_, plain: string) => `\`raft-sidecar-install ${service} ${installerForms[plain]}`)
+  const installer = `\`raft-sidecar-install ${service}`
+  return advice
+    .replace(undoCommand, (_, old: string) => `${installer} --recover ${old}`)
+    .replace(command, (_, plain: string) => `${installer} ${installerForms[plain]}`)
 }
 
 export type ContainerEngine = 'kubernetes' | 'docker'
