@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { resolve } from 'node:path'
 import { test } from 'node:test'
+import type { PlanStep } from '../../../src/cli/cluster/plan/plan.ts'
 import { failingAt, founded, refuses, succeeds } from './model/founded.ts'
 import type { Command, Site } from './model/site.ts'
 
@@ -87,17 +88,27 @@ test("a point or a file within the new cluster's life is a new restore", async (
   await goesBack(site, { verb: 'restore', backup: String(site.world.copies.length - 1) })
 })
 
-test('a staging cluster is refreshed whenever production has a later copy, also one from before the last refresh', async () => {
+test('a staging cluster is refreshed whenever production has written since the last refresh', async () => {
+  const site = await founded()
+  const { production } = site.world
+  for (const _ of [1, 2]) {
+    site.world.produce()
+    assert.deepEqual(await goesBack(site, refresh), production.at(-1)?.writes)
+    await onlyFinishes(site, refresh)
+  }
+})
+
+test("a repeat with a late copy of other machines' earlier writes is refused, and names the --until", async () => {
   const site = await founded()
   const { production } = site.world
   for (const _ of [1, 2]) site.world.produce()
-  const slow = production.splice(1)
+  const late = production.pop() ?? assert.fail()
   await goesBack(site, refresh)
-  await onlyFinishes(site, refresh)
-  production.push(...slow)
-  assert.deepEqual(await goesBack(site, refresh), production[1]?.writes)
-  site.world.produce()
-  assert.deepEqual(await goesBack(site, refresh), production[2]?.writes)
+  production.push(late)
+  await refuses(site, RegExp(`has already run.* --until ${late.last.index}\\.$`), refresh)
+  await goesBack(site, { ...refresh, again: site.world.cluster })
+  assert.equal(founding(site).index, production[0]?.last.index)
+  assert.deepEqual(await goesBack(site, { ...refresh, until: String(late.last.index) }), late.writes)
 })
 
 test('a repeat is refused if the old cluster was only cut off, and both clusters have written on', async () => {
@@ -145,18 +156,32 @@ function founding({ world }: Site) {
 for (const plain of [fromCopies, { verb: 'restore' }, { verb: 'restore', backup: '0' }] as const) {
   const name = JSON.stringify(plain)
 
-  test(`a repeat of ${name} that leaves out --listener-at or --paused keeps the writes`, async () => {
-    const site = await restored({ ...plain, listenerAt: 0, paused: true })
-    for (const flags of [{}, { listenerAt: 0 }, { paused: true }]) await onlyFinishes(site, { ...plain, ...flags })
+  for (const paused of [true, false])
+    test(`a repeat of ${name} that leaves out --listener-at or --${paused ? '' : 'no-'}paused keeps the writes`, async () => {
+      const site = await restored({ ...plain, listenerAt: 0, paused })
+      for (const flags of [{}, { listenerAt: 0 }, { paused }]) await onlyFinishes(site, { ...plain, ...flags })
+    })
+
+  test(`${name} tells the machine whether to pause, and pauses unless it has --no-paused`, async () => {
+    for (const flags of [{}, { paused: true }, { paused: false }]) {
+      const site = await founded()
+      const sent: unknown[] = []
+      const skips = ({ action }: PlanStep) => {
+        if (action.type === 'begin' && action.source.kind === 'restore') sent.push(action.source.paused)
+        return false
+      }
+      await site.run({ ...plain, ...flags }, { skips })
+      assert.deepEqual([sent, founding(site).paused], [[flags.paused !== false], flags.paused !== false])
+    }
   })
 
   test(`${name} with other flags and --again returns to the recorded entry, once`, async () => {
     const site = await restored(plain)
     const { index } = founding(site)
-    for (const flags of [{ listenerAt: 2 }, { listenerAt: 1 }, { paused: true }, {}]) {
+    for (const flags of [{ listenerAt: 2 }, { listenerAt: 1 }, { paused: false }, {}]) {
       const again = { ...plain, ...flags, again: site.world.cluster }
       assert.deepEqual(await goesBack(site, again), [])
-      assert.deepEqual(founding(site), { index, listenerAt: null, paused: false, ...flags })
+      assert.deepEqual(founding(site), { index, listenerAt: null, paused: true, ...flags })
       site.world.write()
       site.world.copy()
       for (const repeat of [again, { ...plain, again: again.again }, { ...plain, ...flags }, plain])
@@ -179,7 +204,7 @@ for (const plain of [fromCopies, { verb: 'restore' }, { verb: 'restore', backup:
 
   test(`${name} with an added or changed flag is a new restore without --again`, async () => {
     const site = await restored(plain)
-    for (const flags of [{ listenerAt: 0 }, { listenerAt: 1 }, { paused: true }])
+    for (const flags of [{ listenerAt: 0 }, { listenerAt: 1 }, { paused: false }])
       await goesBack(site, { ...plain, ...flags })
   })
 }
@@ -195,8 +220,9 @@ test('another --listener-at with --again returns to the recorded entry on new ma
   assert.deepEqual(founding(site), { ...first, listenerAt: 1 })
 })
 
-test('a staging cluster is also refreshed by a command that leaves out --paused', async () => {
-  const site = await restored({ ...refresh, paused: true })
+test('a staging cluster is also refreshed by a command that leaves out --no-paused, and pauses', async () => {
+  const site = await restored({ ...refresh, paused: false })
   site.world.produce()
   assert.deepEqual(await goesBack(site, refresh), site.world.production.at(-1)?.writes)
+  assert.equal(founding(site).paused, true)
 })

@@ -73,6 +73,7 @@ function followAdvice(
   if (says('Cannot give up the cluster')) return {}
   if (says('Cannot tell whether this restore'))
     return random.chance(0.5) ? { verb: 'recover', gone } : { ...command, again: String(all(/--again (\w+)/g)[0]) }
+  if (says('This restore has already run')) return { ...command, until: String(all(/--until (\d+)/g)[0]) }
   if (says('Cannot look at')) {
     const [id = ''] = names
     if (mayReturn(site, id) && random.chance(0.5)) {

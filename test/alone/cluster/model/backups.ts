@@ -3,6 +3,7 @@
 
 import { basename } from 'node:path'
 import type { RestoreSource, TrialOutcome } from '../../../../src/cli/cluster/plan/plan.ts'
+import { timeOfFounding } from '../../../../src/cli/cluster/plan/survey.ts'
 import type { Log } from './machine.ts'
 import type { World } from './world.ts'
 
@@ -17,13 +18,14 @@ export function digestOf(world: World, backup: string): string {
 }
 
 /** What src/cli/cluster/backup.ts finds on the operator's computer. A file's name is its position in the directory. */
-export function chooseHere(world: World, { backup, until, without }: RestoreSource): TrialOutcome {
+export function chooseHere(world: World, { backup, until }: RestoreSource): TrialOutcome {
   const all = filesIn(world, String(backup))
   const index = Number(until ?? Number.POSITIVE_INFINITY)
-  const counted = all.filter(({ after }) => after !== without && after <= index)
+  const counted = all.filter(({ after }) => after <= index)
   const chosen = counted.sort((a, b) => a.last.index - b.last.index).at(-1)
-  if (until === undefined && new Set(counted.map((each) => world.production.includes(each))).size > 1)
-    return { refusal: 'The directory holds rival histories.' }
+  const hasWrittenOn = ({ after, timestamp }: Log) =>
+    chosen && after < chosen.after && timestamp > timeOfFounding(chosen)
+  if (until === undefined && counted.some(hasWrittenOn)) return { refusal: 'The directory holds rival histories.' }
   if (chosen === undefined) return { refusal: 'No machine can restore from these files.' }
   const sent = { files: [String(all.indexOf(chosen))], known: all.map(({ last }) => last).at(-1) ?? chosen.last }
   if (until !== undefined && index > chosen.last.index) return { ...sent, refusal: 'The files end earlier.' }

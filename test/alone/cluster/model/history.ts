@@ -95,7 +95,10 @@ function drawCommand(site: Site, random: Random): Command {
 }
 
 function drawFlags(random: Random): Command {
-  return { ...(random.chance(0.4) && { listenerAt: random.below(3) }), ...(random.chance(0.2) && { paused: true }) }
+  return {
+    ...(random.chance(0.4) && { listenerAt: random.below(3) }),
+    ...(random.chance(0.3) && { paused: random.chance(0.3) }),
+  }
 }
 
 /** A late copy of an earlier cluster may come with that of the present one. */

@@ -91,8 +91,9 @@ export class Referee {
   }
 }
 
-/** A repeat may leave out --listener-at and --paused. */
+/** A repeat may leave out --listener-at and --[no-]paused. */
 function repeats({ backup, until, listenerAt, paused }: Command, first: Command): boolean {
-  const addsFlag = (listenerAt !== undefined && listenerAt !== first.listenerAt) || (paused && !first.paused)
-  return backup === first.backup && until === first.until && !addsFlag
+  const hasOtherDump = listenerAt !== undefined && listenerAt !== first.listenerAt
+  const hasOtherPause = paused !== undefined && paused !== (first.paused ?? true)
+  return backup === first.backup && until === first.until && !hasOtherDump && !hasOtherPause
 }

@@ -210,7 +210,7 @@ export class Site {
   }
 
   #planner(command: Command): Convergence['plan'] {
-    const { verb, backup = null, until, listenerAt, paused = false, from = null, without = [], gone = [] } = command
+    const { verb, backup = null, until, listenerAt, paused, from = null, without = [], gone = [] } = command
     const { again, dryRun: isDryRun = false, verbose: isVerbose = false } = command
     const files = { digest: backup && digestOf(this.world, backup), isFile: /^\d/.test(backup ?? '') }
     const { supplied = { peer: [], app: [], tokens: [] } } = command
