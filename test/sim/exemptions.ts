@@ -147,11 +147,6 @@ export const excusedOutcomes = {
     what: 'A restored or recovered cluster has only the writes of its source.',
     guarantees: ['you can lose the newest writes.'],
   },
-  'tokens after an undo': {
-    files: ['worst-day/traffic.ts'],
-    what: 'After an undo, a fencing token may be lower than one of the abandoned cluster.',
-    guarantees: ['lowers the fencing tokens again.'],
-  },
   'listener ahead': {
     files: ['worst-day/disasters.ts'],
     what: 'The operator replaces the state of a listener without a position, although no node asks.',

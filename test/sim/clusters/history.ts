@@ -85,7 +85,7 @@ function run(world: World, truth: Truth, profile: ClusterProfile): void {
       truth.clusters.some((each) => each.acceptedMs > settledMs && votersOf(each, running()) >= wanted())
     world.run(settledMs, () => false)
     world.run(settledMs + livenessBoundMs, hasContinued)
-    // Each advice ends one wait, and an undo may uncover an earlier restore.
+    // Each advice ends one wait, and members may wait for several restores.
     for (let left = 2 * truth.clusters.length; left > 0 && !hasContinued() && faults.settleRestore(); left--) {
       settledMs = world.nowMs + settlingMs
       world.run(settledMs, () => false)

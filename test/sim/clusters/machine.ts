@@ -96,9 +96,8 @@ export class Machine {
   refusal: string | null = null
   /** Its disk was emptied or set back, so the others may refuse it, or it joins them as another node. */
   hasForgotten = false
-  undos = 0
-  /** What `undo` puts back. */
-  #earlier: Pick<Machine, 'directory' | 'cluster' | 'hasForgotten'> | null = null
+  /** The files that a restore or a recovery has replaced, from which an undo recovers. */
+  earlier: Pick<Machine, 'directory' | 'cluster'> | null = null
   readonly #around: Surroundings
   readonly #number: number
   readonly #random: Random
@@ -193,26 +192,11 @@ export class Machine {
   /** The next process starts with this directory. */
   use(directory: string, cluster: Cluster | null): void {
     const isRestore = cluster?.isRestored && directory !== this.directory && this.#loss === null
-    this.#earlier = isRestore
-      ? { directory: this.directory, cluster: this.cluster, hasForgotten: this.hasForgotten }
-      : null
+    this.earlier = isRestore ? { directory: this.directory, cluster: this.cluster } : null
     this.directory = directory
     this.cluster = cluster
     this.refusal = null
     this.hasForgotten = false
-  }
-
-  /** Returns to the directory from before the restore. A machine that has joined with an empty one is emptied again. */
-  undo(): void {
-    if (this.#command !== null) return
-    const earlier = this.#earlier
-    this.undos++
-    this.crash()
-    this.database?.reset()
-    this.#tell('its restore is UNDONE')
-    if (earlier === null) this.loseDisk()
-    else Object.assign(this, earlier, { refusal: null })
-    this.#earlier = null
   }
 
   start(): void {
@@ -249,7 +233,7 @@ export class Machine {
     this.#end('loses its disk')
     this.disk.setBack(new Map())
     this.cluster = null
-    this.#earlier = null
+    this.earlier = null
     this.refusal = null
     this.#loss = null
   }

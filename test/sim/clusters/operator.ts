@@ -28,6 +28,8 @@ interface Backup {
 interface Beginning {
   readonly plan: ClusterPlan
   readonly others: EntryId
+  /** An index of the abandoned cluster, which the command is not told and must exceed nevertheless. */
+  readonly above?: number
   readonly inherited: Omit<Inheritance, 'through'>
 }
 
@@ -76,8 +78,24 @@ export class Operator {
   }
 
   /** The machine becomes the only member of a new cluster with everything that is on its disk. */
-  async recover(machine: Machine, isForced = false): Promise<void> {
-    const { cluster, directory } = machine
+  recover(machine: Machine, isForced = false): Promise<void> {
+    return this.#recoverFrom(machine, machine, isForced)
+  }
+
+  /** Recovers from the files that the machine's last restore or recovery has replaced. Fencing tokens must rise. */
+  async undo(machine: Machine, isForced = false): Promise<void> {
+    const { earlier, cluster: abandoned } = machine
+    if (earlier === null || abandoned === null) return
+    const highest = Math.max(0, ...abandoned.acknowledged.values().map(({ index }) => index))
+    await this.#recoverFrom(machine, earlier, isForced, highest)
+  }
+
+  async #recoverFrom(
+    machine: Machine,
+    { cluster, directory }: Pick<Machine, 'cluster' | 'directory'>,
+    isForced: boolean,
+    above = 0,
+  ): Promise<void> {
     if (cluster === null) return
     await this.#begin(machine, 'recovered', async (disk, owner) => {
       const survivor = await openSurvivor(disk, directory)
@@ -94,7 +112,7 @@ export class Operator {
           if (of === reader && texts.get(index)?.includes(`"${write}"`)) writes.add(write)
         return writes
       }
-      return { plan, others, inherited: { store: held('store'), application: held('application') } }
+      return { plan, others, above, inherited: { store: held('store'), application: held('application') } }
     })
   }
 
@@ -138,10 +156,17 @@ export class Operator {
         segmentBytes,
         others: beginning.others,
         oldName: null,
+        // As with --replace, the command sees the machine's current files.
+        sources: beginning.above ? [machine.directory] : [],
         isPaused: false,
         unixMs: todayMs + this.#world.nowMs,
         random: this.#random.between(0, 1),
       })
+      if (after.index < (beginning.above ?? 0))
+        this.#world.violated(
+          'fencing tokens rise',
+          `${machine.name} begins at ${after.index}, below ${beginning.above}`,
+        )
       const { store, application } = beginning.inherited
       const writes = [...(machine.cluster?.acknowledged.keys() ?? [])]
       if (writes.some((write) => !store.has(write) && !application.has(write))) this.#world.excuse('lost by a restore')

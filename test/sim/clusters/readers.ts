@@ -18,7 +18,6 @@ export class Readers {
   #follower = { since: 0, after: 0, writes: new Set<string>() }
   /** The watch has every change of the keys through this index. Null: it has nothing yet. */
   #watch: { readonly through: number; readonly writes: Set<string> } | null = null
-  #undos = 0
 
   constructor(world: World, truth: Truth, machine: Machine) {
     this.#world = world
@@ -28,9 +27,7 @@ export class Readers {
 
   start(): void {
     this.#world.after(this.#world.nature, lookEveryMs, () => {
-      const { node, cluster, undos } = this.#machine
-      if (undos !== this.#undos) this.#forgetPositions()
-      this.#undos = undos
+      const { node, cluster } = this.#machine
       if (cluster?.copyOf) this.#forget()
       else if (node !== null && cluster !== null) {
         this.#lookAtApplication(cluster)
@@ -44,11 +41,6 @@ export class Readers {
   /** An old disk image also holds the old state of the application and of the other readers, so they begin again. */
   #forget(): void {
     this.#machine.database?.reset()
-    this.#forgetPositions()
-  }
-
-  /** After an undo, the manual says to start every application without its state. */
-  #forgetPositions(): void {
     this.#follower = { since: 0, after: 0, writes: new Set() }
     this.#watch = null
   }

@@ -5,6 +5,7 @@ import type { World } from '../world/world.ts'
 import type { Clients } from './clients.ts'
 import type { Machine } from './machine.ts'
 import type { Operator } from './operator.ts'
+import type { Cluster } from './truth.ts'
 
 /** Keeps a stopped machine down for this time. */
 type KeepDown = (machine: Machine, forMs: number) => void
@@ -65,11 +66,23 @@ export class Runbooks {
     )
   }
 
-  /** The machines of a restored cluster return to their earlier data, one after the other. Some may be left out. */
+  /** A restored cluster is stopped, and one machine recovers its earlier files. Not all of the others may be reset. */
   undo({ cluster }: Machine, random: Random): void {
-    if (!cluster?.isRestored) return
-    const chosen = this.#machines.filter((each) => each.cluster === cluster && random.chance(0.8))
-    this.#follow(...chosen.map((each) => [random.between(0, 2000), () => each.undo()] as const))
+    const members = this.#machines.filter((each) => each.cluster === cluster)
+    const source = members.find(({ earlier }) => earlier?.cluster)
+    if (source === undefined) return
+    const stop = () => {
+      for (const each of members) {
+        each.crash()
+        this.#keepDown(each, random.between(3100, 7000))
+      }
+    }
+    const others = members.filter((each) => each !== source && random.chance(0.8))
+    this.#follow(
+      [0, stop],
+      [1000, () => void this.#operator.undo(source)],
+      ...others.map((each) => [random.between(0, 2000), () => each.loseDisk()] as const),
+    )
   }
 
   /** Follows one of the advices of a node that waits for a restored cluster. False when no node waits. */
@@ -84,8 +97,17 @@ export class Runbooks {
     this.#world.tell('', `ADVICE of ${first.name}: ${how}`)
     if (how === 'restart') for (const each of waiting) each.crash()
     if (how === 'rejoin') for (const each of waiting) if (each.cluster === first.cluster) each.loseDisk()
-    if (how === 'undo') for (const each of this.#machines) if (each.cluster === restored) each.undo()
+    if (how === 'undo') void this.#giveUp(restored as Cluster, first)
     return true
+  }
+
+  /** Recovers the earlier data, from the restored machine's old files or from a waiting member. Resets the others. */
+  async #giveUp(restored: Cluster, waiting: Machine): Promise<void> {
+    const both = this.#machines.filter(({ cluster }) => cluster === restored || cluster === waiting.cluster)
+    const source = both.find(({ cluster, earlier }) => cluster === restored && earlier?.cluster === waiting.cluster)
+    for (const each of both) each.crash()
+    await (source ? this.#operator.undo(source, true) : this.#operator.recover(waiting, true))
+    for (const each of both) if (each !== (source ?? waiting)) each.loseDisk()
   }
 
   #restore(machine: Machine, random: Random, isForced = false): void {

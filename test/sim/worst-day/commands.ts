@@ -4,16 +4,10 @@ import { basename } from 'node:path'
 import { chooseRestore } from '../../../src/server/recovery/choice.ts'
 import { hasRun, saveCommandNote } from '../../../src/server/recovery/named-command.ts'
 import { beginCluster } from '../../../src/server/recovery/new-cluster.ts'
-import { lastUsedIn, nextOldName, oldDirectoriesIn } from '../../../src/server/recovery/old-directories.ts'
+import { isUnused, nextOldName, oldDirectoriesIn } from '../../../src/server/recovery/old-directories.ts'
 import type { ClusterPlan, Point } from '../../../src/server/recovery/plan.ts'
 import { planRecovery } from '../../../src/server/recovery/recover.ts'
-import {
-  markJoinOnly,
-  type NestedDisk,
-  putBack,
-  replaceFiles,
-  rollBack,
-} from '../../../src/server/recovery/replace-files.ts'
+import { markJoinOnly, type NestedDisk, replaceFiles, rollBack } from '../../../src/server/recovery/replace-files.ts'
 import { planRestore } from '../../../src/server/recovery/restore.ts'
 import { openSurvivor } from '../../../src/server/recovery/survivor.ts'
 import { decodePart } from '../../../src/server/storage/snapshots/application-part.ts'
@@ -44,10 +38,16 @@ const noEntry = { index: 0, term: 0 }
 const nextTurn = async () => {}
 const replaying = { digest: digestOf, nextTurn, onProgress: () => {} }
 
-export async function recover(place: Place, without: readonly number[]): Promise<void> {
-  await begin(place, async () =>
-    planRecovery(await openSurvivor(place.disk, place.directory), { ...replaying, without }),
-  )
+/** `old` names an old directory, from which the recovery undoes a command. */
+export async function recover(place: Place, without: readonly number[], old?: string): Promise<void> {
+  await begin(place, async () => {
+    const survivor = await openSurvivor(place.disk, sourceOf(place, old))
+    return planRecovery({ ...survivor, isUndone: survivor.isUndone || old !== undefined }, { ...replaying, without })
+  })
+}
+
+function sourceOf({ directory }: Place, old: string | undefined): string {
+  return old === undefined ? directory : `${directory}/${old}`
 }
 
 export async function restore(place: Place, path: string): Promise<void> {
@@ -112,14 +112,11 @@ export async function resetFiles(place: Place): Promise<void> {
   await replaceFiles(held, oldName, (path) => markJoinOnly(place.disk, path))
 }
 
-export async function undo(place: Place, from: string): Promise<void> {
-  const { held, oldName } = await hold(place)
-  if ((await oldDirectoriesIn(place.disk, place.directory)).includes(from)) await putBack(held, { from, to: oldName })
-}
-
-/** Name of the old directory with the files from before the last command. */
-export function lastUsed({ disk, directory }: Place): Promise<string | null> {
-  return lastUsedIn(disk, directory)
+/** Name of the newest old directory with which a node has run. A repeated command leaves newer ones. */
+export async function lastUsed({ disk, directory }: Place): Promise<string | null> {
+  for (const old of await oldDirectoriesIn(disk, directory))
+    if (!(await isUnused(disk, `${directory}/${old}`))) return old
+  return null
 }
 
 /** A name that `--keep-as` accepts. */
@@ -127,9 +124,9 @@ export function newName({ disk, directory, unixMs }: Place): Promise<string> {
   return nextOldName(disk, directory, unixMs)
 }
 
-export async function lastIndexOf(place: Place): Promise<number> {
+export async function lastIndexOf(place: Place, old?: string): Promise<number> {
   await hold(place)
-  return (await openSurvivor(place.disk, place.directory)).recovered.lastIndex
+  return (await openSurvivor(place.disk, sourceOf(place, old))).recovered.lastIndex
 }
 
 async function hold(place: Place) {

@@ -58,8 +58,8 @@ export class Day {
   era = new Era()
   /** The machine that clients use, and on which the operator goes back. */
   first: Host
-  /** The highest fencing token so far, and the one that the next must exceed. Only an undo lowers the second. */
-  tokens = { highest: 0, floor: 0 }
+  /** The highest fencing token so far, in any cluster. */
+  highestToken = 0
   committed = 0
   /** Whether the store throws at the fatal key. */
   hasBug = true

@@ -7,7 +7,7 @@ import type { Entry } from '../../../src/server/raft/entry.ts'
 import { encodeStoreCommand } from '../../../src/server/store/command.ts'
 import type { Store } from '../../../src/server/store/store.ts'
 import type { Cluster } from '../clusters/truth.ts'
-import { lastIndexOf, lastUsed, type Place, type Point, recover, restore, restoreUntil, undo } from './commands.ts'
+import { lastIndexOf, lastUsed, type Place, type Point, recover, restore, restoreUntil } from './commands.ts'
 import { type Backup, type Day, type Host, timeoutMs } from './day.ts'
 import { Era, fatalKey, isFatal, poison, type Row } from './era.ts'
 import { copyBackups, operate, operateOnce, operateRestore, reset } from './operator.ts'
@@ -30,8 +30,7 @@ export interface Ending {
 
 /** What clients must see in the next cluster. */
 export interface Expected {
-  /** Null after an undo, which begins no cluster. */
-  readonly store: Store | null
+  readonly store: Store
   /** The commands whose results a repeated request must get. */
   readonly results: ReadonlySet<number>
 }
@@ -42,7 +41,9 @@ interface Left {
   readonly cluster: Cluster
   readonly ending: Ending
   readonly first: Host
-  readonly hosts: ReadonlyMap<Host, { readonly old: string; readonly rows: readonly Row[]; readonly wholeFrom: number }>
+  /** The old directory in which `first` keeps that cluster's files. */
+  readonly old: string
+  readonly rows: ReadonlyMap<Host, readonly Row[]>
 }
 
 /** Its first change is made before the store throws. */
@@ -103,14 +104,15 @@ export class Disasters {
     return { sureIndex, lastIndex, firstIndex, hasErased, snapshotIndex: snapshot?.index ?? 0, results }
   }
 
-  recover(ending: Ending): Expected {
+  /** `old` names an old directory of the first machine. Without it, the current files are recovered. */
+  recover(ending: Ending, old?: string): Expected {
     const day = this.#day
     const { era, first } = day
     const { branches } = (first.cluster as Cluster).disks
     let entries: readonly Entry[] = []
     /** Only the disk knows how much of the log a power cut has left. Returns the entries that throw. */
     async function readLog(place: Place): Promise<number[]> {
-      const lastIndex = await lastIndexOf(place)
+      const lastIndex = await lastIndexOf(place, old)
       // An earlier run has replaced the log.
       if (branches.entryAt(first.name, lastIndex) === undefined) return []
       if (lastIndex < ending.lastIndex) day.world.violated('a recovery keeps the whole log', `It ends at ${lastIndex}`)
@@ -119,14 +121,14 @@ export class Disasters {
       return entries.filter(isFatal).map(({ index }) => index)
     }
     const fatal = operateOnce(day, first, readLog)
-    const isFirstErased = (era.isErasing || ending.hasErased) && !hasFirstSnapshot(era, first)
+    const isFirstErased = (era.isErasing || ending.hasErased) && !hasFirstSnapshot(era, first, old)
     day.tell(`recover ${first.name}${fatal.length > 0 ? ' --without' : ''}`)
-    for (const index of fatal) this.#mustRefuse([], `--without ${index}`)
+    for (const index of fatal) this.#mustRefuse([], `--without ${index}`, old)
     if (day.random.chance(0.2)) {
       const { index } = day.random.pick(entries.filter((entry) => !isFatal(entry)))
-      this.#mustRefuse([...fatal, index], `${index}`)
+      this.#mustRefuse([...fatal, index], `${index}`, old)
     }
-    operate(day, first, async (place) => recover(place, await readLog(place)))
+    operate(day, first, async (place) => recover(place, await readLog(place), old))
     const { store, commands } = day.result(era.after(entries))
     const next = new Era(
       commands.map((each) => (each.index > ending.sureIndex ? { ...each, isUnsure: true } : each)),
@@ -184,25 +186,25 @@ export class Disasters {
     return { store: this.#goBack(null, backup, index), results: backup.results }
   }
 
-  /** Returns how the cluster had ended to which all machines return. */
-  undo(): Ending {
+  /** Recovers the cluster from before the last command, from the old directory of the machine that ran the command. */
+  undo(): Expected {
     const day = this.#day
-    const { era, cluster, hosts, ending, first } = this.#left as Left
+    const left = this.#left as Left
+    const { era, cluster, ending, first, old, rows } = left
     day.tell('undo')
-    this.#left = null
     day.era = era
     day.first = first
-    day.tokens.floor = 0
-    for (const [host, { old, rows, wholeFrom }] of hosts) {
-      operate(day, host, (place) => undo(place, old))
-      host.use(host.directory, cluster)
-      host.wholeFrom = wholeFrom
-      host.app.mayMissBefore = Number.POSITIVE_INFINITY
+    first.use(first.directory, cluster)
+    for (const [{ app }, earlier] of rows) {
       // Without a position, no node can notice that the application has gone on.
       if (!day.receiver.hasPosition) day.world.excuse('listener ahead')
-      if (!day.receiver.hasPosition || day.random.chance(0.5)) host.app.load(rows)
+      if (!day.receiver.hasPosition || day.random.chance(0.5)) app.load(earlier)
     }
-    return ending
+    const expected = this.recover(ending, old)
+    first.app.mayMissBefore = Number.POSITIVE_INFINITY
+    // A recovery leaves its old directory as it was, so the operator can return to it again.
+    this.#left &&= left
+    return expected
   }
 
   #goBack(ending: Ending | null, backup: Backup, index: number): Store {
@@ -226,32 +228,29 @@ export class Disasters {
     const day = this.#day
     const { era, first, hosts, random } = day
     const cluster = first.cluster as Cluster
-    const before = hosts.map((host) => ({ host, rows: host.app.rows, wholeFrom: host.wholeFrom }))
+    const rows = new Map(hosts.map((host) => [host, host.app.rows]))
     const areLost = ending === null || random.chance(0.3)
     day.era = next
     next.founder = first.name
     next.beganMs = day.unixMs
-    day.tokens.floor = day.tokens.highest
     first.use(first.directory, day.truth.begin('gone back'))
     for (const host of day.others) {
       if (areLost) host.loseDisk()
       reset(day, host)
     }
-    const olds = before.map(
-      ({ host, ...rest }) => [host, { ...rest, old: operateOnce(day, host, lastUsed) ?? '' }] as const,
-    )
-    this.#left = areLost || this.#hasCrashed ? null : { era, cluster, ending, first, hosts: new Map(olds) }
+    const old = operateOnce(day, first, lastUsed)
+    this.#left = areLost || this.#hasCrashed || old === null ? null : { era, cluster, ending, first, old, rows }
     this.#hasCrashed = false
     for (const host of hosts) host.wholeFrom = 0
   }
 
-  #mustRefuse(without: readonly number[], words: string): void {
+  #mustRefuse(without: readonly number[], words: string, old: string | undefined): void {
     const day = this.#day
     const files = () => [...day.first.disk.files.keys()].sort().join()
     const before = files()
     let answer = 'It has accepted that'
     try {
-      operateOnce(day, day.first, (place) => recover(place, without))
+      operateOnce(day, day.first, (place) => recover(place, without, old))
     } catch (error) {
       if (!(error instanceof FatalError)) throw error
       answer = messageOf(error)

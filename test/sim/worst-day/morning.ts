@@ -16,25 +16,23 @@ import { noteAbsence, type Traffic } from './traffic.ts'
 export function startAgain(day: Day, traffic: Traffic, old: Era, { store, results }: Expected): void {
   const { first, hosts, random } = day
   for (const host of hosts) chooseDatabase(day, host)
-  if (store !== null) {
-    if (random.chance(0.2) && day.era.commands.every(({ json }) => json !== poison)) copyFirstSnapshot(day)
-    startAmidCrashes(day, first)
-    day.until('the new cluster begins', () => day.era.lastIndex > 0)
-    if (day.receiver.kind === 'listener') addLaterSkips(day, store)
-    compareStores(day, day.result(bytesOf(store.copy())))
-    if (day.era.beginning <= old.lastIndex) day.fail('no index repeats', `${day.era.beginning}`)
+  if (random.chance(0.2) && day.era.commands.every(({ json }) => json !== poison)) copyFirstSnapshot(day)
+  startAmidCrashes(day, first)
+  day.until('the new cluster begins', () => day.era.lastIndex > 0)
+  if (day.receiver.kind === 'listener') addLaterSkips(day, store)
+  compareStores(day, day.result(bytesOf(store.copy())))
+  if (day.era.beginning <= old.lastIndex) day.fail('no index repeats', `${day.era.beginning}`)
+  traffic.catchUp([first])
+  compareReads(day, first, old)
+  repeatRequests(day, old, results)
+  // Otherwise no history with listeners would last until its restored log is shortened.
+  if (day.holdsWholeLog && day.plan.isCompacting && day.world.random(`hold ${day.era.beginning}`).chance(0.6)) {
+    day.pass('a day passes', oneDayMs)
     traffic.catchUp([first])
-    compareReads(day, first, old)
-    repeatRequests(day, old, results)
-    // Otherwise no history with listeners would last until its restored log is shortened.
-    if (day.holdsWholeLog && day.plan.isCompacting && day.world.random(`hold ${day.era.beginning}`).chance(0.6)) {
-      day.pass('a day passes', oneDayMs)
-      traffic.catchUp([first])
-    }
-    // The first snapshot must still reach the others after a later one.
-    if (random.chance(0.3)) traffic.backUp()
-    for (const host of day.others) startAmidCrashes(day, host)
   }
+  // The first snapshot must still reach the others after a later one.
+  if (random.chance(0.3)) traffic.backUp()
+  for (const host of day.others) startAmidCrashes(day, host)
   traffic.catchUp()
   for (const host of hosts) {
     host.app.lossShare = 0

@@ -119,7 +119,7 @@ export function continuesFrom(day: Day, host: Host): number {
 }
 
 /** A power cut can undo a compaction, but the first snapshot stays removed. */
-export function hasFirstSnapshot({ beginning }: Day['era'], { disk, directory }: Host): boolean {
-  const start = `${directory}/${String(beginning).padStart(15, '0')}-`
+export function hasFirstSnapshot({ beginning }: Day['era'], { disk, directory }: Host, old?: string): boolean {
+  const start = `${directory}/${old === undefined ? '' : `${old}/`}${String(beginning).padStart(15, '0')}-`
   return [...disk.files.keys()].some((path) => path.startsWith(start))
 }

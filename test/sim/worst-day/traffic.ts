@@ -68,9 +68,8 @@ export class Traffic {
       token = day.node.store.locks.holderOf(lock)?.token ?? 0
       return token > 0
     })
-    if (token <= day.tokens.floor) day.fail('fencing tokens rise', `${token} follows ${day.tokens.floor}`)
-    if (token <= day.tokens.highest) day.world.excuse('tokens after an undo')
-    day.tokens = { highest: Math.max(day.tokens.highest, token), floor: token }
+    if (token <= day.highestToken) day.fail('fencing tokens rise', `${token} follows ${day.highestToken}`)
+    day.highestToken = token
     const changes = [{ op: 'set', key: 'fenced', json: `${token}`, session }] as const
     this.#change({ op: 'transactions', list: [{ conditions: [{ op: 'lock', lock, token }], changes }] })
   }

@@ -97,17 +97,17 @@ test('of two clusters that come to see each other, the larger one continues', ()
     assert.deepEqual([large.some(leads), small.some(leads)], [true, false])
   }))
 
-test('after an undo, the old members continue, unless one of them is recovered before they start', () =>
+test('the old members wait after an undo, and continue only when the restored machine has its old files again', () =>
   inMacrotask(() => {
     const site = new Site()
     const { world, wires, truth } = site
     const machines = site.create([1, 2, 3])
     const [first, ...others] = machines as [Machine, Machine, Machine]
     const pass = (ms: number) => world.run(world.nowMs + ms, () => false)
-    const recoverFirst = () => {
+    const goBack = (how: 'recover' | 'undo') => {
       for (const machine of machines) machine.crash()
       pass(2000)
-      void new Operator(world, wires, truth).recover(first)
+      void new Operator(world, wires, truth)[how](first)
       pass(2000)
       first.start()
       site.runUntil('the recovered node leads', () => leads(first))
@@ -118,10 +118,13 @@ test('after an undo, the old members continue, unless one of them is recovered b
     site.restart(machines)
     site.runUntil('the cluster is founded', () => machines.some(leads))
     pass(2000)
-    recoverFirst()
-    first.undo()
-    recoverFirst()
-    first.undo()
+    const { directory, cluster } = first
+    goBack('recover')
+    goBack('undo')
+    assert.equal(truth.clusters.length, 3)
+    // `reset --undo` of release 0.12 does this.
+    first.crash()
+    first.use(directory, cluster)
     pass(10_000)
     assert.ok(!machines.some(leads), 'silence does not end the wait')
     first.start()
