@@ -17,6 +17,8 @@ export interface RestorePlan extends ClusterPlan, Pick<Kept, 'positions' | 'skip
   readonly backup: CheckedBackup
   /** Whether a member of the old cluster had a listener. */
   readonly hasListeners: boolean
+  /** Whether the restored store has a queue or a schedule. Otherwise a restore has nothing to pause. */
+  readonly hasQueuesOrSchedules: boolean
 }
 
 export interface PlanWithLog extends RestorePlan {
@@ -53,7 +55,7 @@ export interface LogSource<Start extends StartingBackup, Plan extends PlanWithLo
  */
 export async function planRestore(disk: ReadOnlyDisk, path: string, nextTurn: NextTurn): Promise<RestorePlan> {
   const backup = await checkBackup(disk, path)
-  const { listeners, skips } = await checkContents(disk, backup, nextTurn)
+  const { listeners, skips, queues, schedules } = await checkContents(disk, backup, nextTurn)
   const opened = await OpenSnapshot.open(disk, path, backup.verified)
   try {
     const part = await tryDecodePart(opened.application())
@@ -66,6 +68,7 @@ export async function planRestore(disk: ReadOnlyDisk, path: string, nextTurn: Ne
       known: lastIncluded,
       hasState: part !== null && part?.origin !== 'none',
       hasListeners: listeners.members.length > 0,
+      hasQueuesOrSchedules: queues.all().length + schedules.all().length > 0,
       positions: last === 0 ? null : { first, last },
       skippedPositions: skips.skipped.map(({ index }) => index).filter((index) => index > first),
       store: () => opened.store(),
@@ -113,6 +116,7 @@ export async function planWithLog(request: LogRequest, { start, log, point, end 
       known: log.known,
       last: { index, term, timestampMs, clusterTimeMs },
       hasListeners: replayed.store.listeners.members.length > 0,
+      hasQueuesOrSchedules: replayed.copy.rows.queues.length + replayed.copy.rows.schedules.length > 0,
       commands: { kept, skipped, lost: replayed.lost },
       store: () => encodeStore(withLaterSkips(replayed, index), nextTurn),
       close: () => opened.close(),

@@ -48,6 +48,7 @@ async function restore({ cluster, drawn, number, tell, last }: Scene): Promise<v
   await succeed(cluster, first, ...words)
   for (const client of clients) client.start()
   await joinAgain(cluster, first)
+  await cluster.ask('the queues and schedules to resume', ({ client }) => client.resumeAll(options))
   const item = await cluster.ask('the restored key', ({ client }) => client.kv.get(key, options))
   if (item?.value !== `right ${number}`) cluster.giveUp(`After the restore, the key has the value ${item?.value}`)
   // Otherwise a jump of the clocks would make the next backup overdue.

@@ -84,7 +84,7 @@ describe(`three instances of a machine (SEED=${seed})`, () => {
     await customers.served(10)
     await verify()
     await Promise.all([...stage.ids.map(loseData), killShop('n3')])
-    await run('n1', 'restore', file)
+    await run('n1', 'restore', file, '--no-paused')
     await rejoin()
     for (const id of stage.ids) assert.deepEqual(await shops.call(id, 'read'), saved)
     forgetAnswersBeyond(saved)

@@ -42,6 +42,7 @@ test('a spoiled backup is verified, restored, sent to a new member, compared, er
   await succeed(node, 'restore', backup)
   cluster.start('n1')
   await cluster.serve()
+  await succeed(node, 'resume', '--all')
   // The restored log begins after the backup, so the new member needs the snapshot.
   const member = cluster.start('n2')
   await cluster.serve()

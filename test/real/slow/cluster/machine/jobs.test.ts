@@ -116,7 +116,7 @@ describe('the outbox', () => {
     await stage.processes.kill('n1')
     link.drops = null
     await rm(sidecar.dataDir, { recursive: true })
-    assert.equal((await command(sidecar, 'restore', file)).exitCode, 0)
+    assert.equal((await command(sidecar, 'restore', file, '--no-paused')).exitCode, 0)
     stage.processes.start('n1')
     await book.post({ queue: 'restored', jobs: ['d'] }, patiently)
     await queue.configure({ maxWaiting: 100 }, patiently)

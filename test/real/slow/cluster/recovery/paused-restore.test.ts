@@ -1,4 +1,4 @@
-// `verify` says what a backup holds. After `restore --paused`, nothing runs until a person resumes it.
+// `verify` says what a backup holds. After a restore, nothing runs until a person resumes it.
 
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
@@ -14,7 +14,7 @@ import { prepareCase } from '../../../../tools/recorded/cases.ts'
 
 const beat = { every: '100ms', job: { queue: 'beats' } } as const
 
-test('a restore of a backup of this release can begin paused', async (t) => {
+test('a restore of a backup of this release begins paused', async (t) => {
   const cluster = await ClusterProcesses.start({ size: 1 })
   t.after(() => cluster.close())
   await writeBackup(cluster)
@@ -22,8 +22,30 @@ test('a restore of a backup of this release can begin paused', async (t) => {
 })
 
 for (const release of ['0.6', '0.7'])
-  test(`a restore of a backup of release ${release} can begin paused`, async (t) =>
+  test(`a restore of a backup of release ${release} begins paused`, async (t) =>
     restorePaused(t, await prepareCase(t, `${release}-backup-to-pause`)))
+
+test('a restore without queues and schedules says nothing of a pause, and later ones run', async (t) => {
+  const cluster = await ClusterProcesses.start({ size: 1 })
+  const sidecar = cluster.get('n1')
+  const client = createClient({ url: sidecar.apiUrl })
+  t.after(() => client.close().finally(() => cluster.close()))
+  await cluster.serve()
+  await client.kv.set('price', 1)
+  const backup = join(cluster.directory, 'backup')
+  assert.equal((await runAt(sidecar.apiUrl, ['snapshot', backup])).exitCode, 0)
+  await cluster.kill('n1')
+  const { exitCode, out, error } = await command(sidecar, 'restore', backup, '--replace', '--paused')
+  assert.equal(exitCode, 0, error)
+  assert.doesNotMatch(out + error, /paused|resume/)
+  cluster.start('n1')
+  await cluster.serve()
+  let runs = 0
+  client.queue('beats').work(() => void runs++)
+  await client.schedule('beat', beat)
+  await until('a job of the new schedule', () => runs > 0)
+  assert.doesNotMatch((await runAt(sidecar.apiUrl, ['why'])).stdout, /paused|resume/)
+})
 
 test('the status advises a retry only of jobs that have failed since the restore', async (t) => {
   const cluster = await ClusterProcesses.start({ size: 1 })
@@ -55,7 +77,7 @@ test('the status advises a retry only of jobs that have failed since the restore
   const backup = join(cluster.directory, 'backup')
   assert.equal((await runAt(sidecar.apiUrl, ['snapshot', backup])).exitCode, 0)
   await cluster.kill('n1')
-  assert.equal((await command(sidecar, 'restore', backup, '--replace')).exitCode, 0)
+  assert.equal((await command(sidecar, 'restore', backup, '--replace', '--no-paused')).exitCode, 0)
   cluster.start('n1')
   await cluster.serve()
 
@@ -112,8 +134,9 @@ async function restorePaused(t: TestContext, cluster: ClusterProcesses): Promise
   )
   assert.deepEqual([verified.schedules, verified.members, waiting.mails], [2, ['n1'], 1])
   assert.match(await ok('verify', backup), /is intact.*^held \(paused\) +1 /ms)
-  const restored = await command(sidecar, 'restore', backup, '--paused')
+  const restored = await command(sidecar, 'restore', backup)
   assert.equal(restored.exitCode, 0, restored.error)
+  assert.match(restored.out, /begin paused.*`raft-sidecar resume`/)
   const floorThenPause = new RegExp(`"op":"version","version":${floorVersion}}\\n.*"op":"pause-all"`)
   assert.match(await ok('log', 'dump', sidecar.dataDir), floorThenPause)
   cluster.start('n1')

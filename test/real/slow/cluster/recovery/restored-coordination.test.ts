@@ -48,7 +48,7 @@ test('restore and recover keep expiring keys, jobs and schedules, and tokens gro
       await cluster.kill('n1')
       for (const actor of actors) await actor.kill()
       await rename(sidecar.dataDir, survivor)
-      if (way === 'restore') await run('restore', backup)
+      if (way === 'restore') await run('restore', backup, '--no-paused')
       else await run('recover', survivor, sidecar.dataDir, '--accept-loss')
       await rm(survivor, { recursive: true })
       cluster.start('n1')
