@@ -98,8 +98,9 @@ A log file may be renamed, if its name still contains its two indexes. The comma
 refuses if a file that is encrypted, or lies one folder down, seems to have later
 writes.
 
-Jobs that have finished since the backup run again, and a job that was running
-loses one attempt. Schedules treat their due times since the backup as missed.
+Queues and schedules wait for \`resume\`. Then jobs that have finished since the
+backup run again, and a job that was running loses one attempt. Schedules treat
+their due times since the backup as missed.
 Every session ends, and locks are free after about 10 seconds. Watches start over.
 Log indexes and fencing tokens continue at higher numbers.`,
 
@@ -107,6 +108,10 @@ Log indexes and fencing tokens continue at higher numbers.`,
 Stop this node first, and leave the other survivors running. Never recover from a
 node that has left the cluster. Every session ends, as after \`restore\`. If you had
 changed the maximum number of voters, set it again.
+
+To undo a restore, a recovery or a reset, stop all nodes. \`reset --list\` shows on
+which machine the old files reach furthest. There, give DATA_DIR/old-TIME and
+--replace. Fencing tokens keep rising.
 
 This command loads the whole store, as \`verify\` does. If the store fails at an
 entry because of a bug, the command names that entry. --without then leaves it out.

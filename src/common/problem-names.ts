@@ -536,8 +536,8 @@ export const problemNames = [
    */
   'credentials-unusable',
   /**
-   * Queues or schedules are still paused after a restore with `--paused`. Jobs that finished after the backup run again
-   * when you resume their queues.
+   * Queues or schedules are still paused after a restore. Jobs that finished after the backup run again when you
+   * resume their queues.
    *
    * Run `raft-sidecar resume`, which only lists what is paused. If workflows wait for messages, follow the steps below
    * before you cancel anything. Otherwise cancel the jobs that [must not run
@@ -559,7 +559,7 @@ export const problemNames = [
    * has seen before with success, and do nothing else. Otherwise a repeated webhook could be refunded twice, or ship an
    * order that you have refunded.
    *
-   * Then restore with `--paused`, and follow these steps:
+   * Then restore, and follow these steps:
    *
    * 1. Make sure that the queues of your refunds are paused, such as `raft-sidecar.unread` or the one that
    *    `onUnread` names. The restore has paused those that `raft-sidecar resume` lists. Pause the others yourself.

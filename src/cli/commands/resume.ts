@@ -1,4 +1,4 @@
-// `resume`: lists the queues and schedules that `restore --paused` has paused, or resumes them. It also shows the
+// `resume`: lists the queues and schedules that a restore has paused, or resumes them. It also shows the
 // workflows whose wait for a message is past its deadline.
 
 import { pushAll } from '../../common/lists.ts'
@@ -87,7 +87,7 @@ async function* withTimeouts(
 
 type Call = { readonly timeoutMs: TimeoutOption['timeout'] }
 
-/** Yields the queues and schedules that `restore --paused` has paused, and that are not yet resumed. */
+/** Yields the queues and schedules that a restore has paused, and that are not yet resumed. */
 async function* pausedByRestore(client: Client, call: Call) {
   for (const { name, isPausedByRestore, waiting, delayed, running, blocked } of await client.queues(call))
     if (isPausedByRestore) yield { kind: 'queue', name, jobs: waiting + delayed + running + blocked }

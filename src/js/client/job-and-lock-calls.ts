@@ -83,7 +83,7 @@ export interface JobAndLockCalls {
    */
   pauseSchedule(name: string, options?: CallOptions): Promise<{ readonly count: number }>
   /**
-   * Ends the pause of `pauseSchedule` or of `restore --paused`. The schedule then follows its rule for missed runs.
+   * Ends the pause of `pauseSchedule` or of a restore. The schedule then follows its rule for missed runs.
    * `count` is 0 if no such schedule was paused.
    */
   resumeSchedule(name: string, options?: CallOptions): Promise<{ readonly count: number }>

@@ -40,7 +40,7 @@ export interface Operations {
    * when no member is listed.
    */
   erasure(index: number, options?: CallOptions): Promise<Erasure>
-  /** Resumes the queues and schedules that `restore --paused` has paused. */
+  /** Resumes the queues and schedules that a restore has paused. */
   resumeAll(options?: CallOptions): Promise<{ readonly count: number }>
   /**
    * Replaces the state of this member's application with that of another instance. The old state is first saved to a

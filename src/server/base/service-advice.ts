@@ -1,5 +1,9 @@
 // Adapts the commands in advice to the place where the node runs: a service of systemd, or a container.
 
+/** The steps that undo a finished restore, recovery or reset. They continue a sentence. */
+export const undoSteps =
+  'stop all nodes, and run `raft-sidecar reset --list` on each. Where the earlier data reaches furthest, run `raft-sidecar recover DATA_DIR/old-TIME --replace`. For current files, leave out old-TIME. Then reset the other nodes.'
+
 /** A shell lacks the service's settings. The installer has them, and also stops and starts the service. */
 const installerForms: Readonly<Record<string, string>> = {
   'reset --undo': '--undo',
@@ -9,7 +13,7 @@ const installerForms: Readonly<Record<string, string>> = {
 }
 
 /** Matches a data-replacing command in a message. A command with a path is left out: the installer finds the files. */
-const command = /`raft-sidecar (reset --undo|reset|restore|recover)(?=`| --)/g
+const command = /`raft-sidecar (reset --undo|reset|restore|recover)(?=`| --(?!list))/g
 /** Matches the recovery from an old directory, of which the installer needs only the name. */
 const undoCommand = /`raft-sidecar recover [^`]*\/(old-\w+)'? --replace/g
 
@@ -18,6 +22,7 @@ export function forService(advice: string, service: string | null): string {
   if (service === null) return advice
   const installer = `\`raft-sidecar-install ${service}`
   return advice
+    .replaceAll('reset --list`', `reset --list --instance ${service}\``)
     .replace(undoCommand, (_, old: string) => `${installer} --recover ${old}`)
     .replace(command, (_, plain: string) => `${installer} ${installerForms[plain]}`)
 }

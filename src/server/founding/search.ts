@@ -3,6 +3,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { messageOf } from '../base/errors.ts'
+import { undoSteps } from '../base/service-advice.ts'
 import { Sleeper } from '../base/sleeper.ts'
 import { type Address, formatAddress, parseAddress } from '../config/address.ts'
 import type { Founding, Introduction, NodeAnswer, WaitingNode } from '../peers/introductions/introduction.ts'
@@ -341,8 +342,7 @@ function describe(
   const details = obstacles.map(({ place, why }) => `${place} (${why})`).join(', ')
   const answers = members?.members.length === 1 ? 'MEMBERS names no other node' : details
   if (wasReset) {
-    const advice =
-      'If no node has the data any more, stop this one, and run `raft-sidecar reset --undo` or restore a backup'
+    const advice = `If no node has the data any more, ${undoSteps} Without such files, restore a backup`
     return [places, `This node was reset, so it waits for a node that has a cluster: ${answers}. ${advice}`]
   }
   if (members === null) return [places, `Waiting for a node in JOIN that has a cluster: ${details}`]

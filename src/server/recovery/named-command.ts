@@ -1,5 +1,5 @@
 // `--keep-as` names the `old-…` directory in which `restore`, `recover` or `reset` keeps the replaced files. So one
-// name undoes a restore on every machine.
+// name finds those files on every machine.
 //
 // A command runs only once with each name, because a restored node accepts writes immediately. If the operator repeated
 // an interrupted runbook, a second restore would lose those writes.
@@ -45,8 +45,8 @@ export async function hasRun(disk: Disk, directory: string, named: NamedCommand)
   // On an empty machine, a command keeps no files under its name. Only its note shows that it has run.
   if (name > newest && name !== notedName) return false
   const example = await nextOldName(disk, directory, unixMs)
-  // Refuse a name that sorts before an existing `old-…` directory. The order of the names decides which files an undo
-  // puts back, and which log a restore continues.
+  // Refuse a name that sorts before an existing `old-…` directory. The order of the names decides which log a restore
+  // continues.
   if (name < newest) throw refusal(`${directory} already has the later ${newest}`, example)
   const hasBegunCluster =
     names.includes(metafileName) && (await readMetafile(disk, directory)).identity.joinedIndex === 0

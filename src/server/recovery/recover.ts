@@ -111,7 +111,7 @@ function deliveredOf({
   isUndone,
 }: Survivor): NonNullable<ClusterPlan['delivered']> {
   const hooks = { trustedFrom: hadHooks ? cursor.trustedFrom || identity.after.index + 1 : 0 }
-  // Drop the listener's position if it lies beyond the log, or may come from a later cluster that `reset --undo` left.
+  // Drop the listener's position if it lies beyond the log, or if the listener may have run in a later cluster.
   // The listener is then called immediately, and must report its position before a read barrier passes.
   if (place === null || place.position > last.index || isUndone) return { ...hooks, place: null }
   const index = Math.min(place.index, last.index)

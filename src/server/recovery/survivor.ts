@@ -35,8 +35,8 @@ export interface Survivor {
   /** Whether APP_URL was set at the last run. */
   readonly hadHooks: boolean
   /**
-   * Whether this machine ran in a later cluster, and then went back to these files with `reset --undo`. Its application
-   * may then have commands that this log lacks.
+   * Whether this machine has run in a later cluster than that of these files. Its application may then have commands
+   * that this log lacks.
    */
   readonly isUndone: boolean
   readonly cursor: Awaited<ReturnType<typeof readCursor>>

@@ -1,4 +1,4 @@
-// `restore --paused` pauses everything that the backup holds, until a person resumes it. A queue or schedule that
+// A restore pauses everything that the backup holds, until a person resumes it. A queue or schedule that
 // was paused before the backup is not marked, so resuming all leaves it paused.
 
 import { isPausedByRestore } from './schedules.ts'

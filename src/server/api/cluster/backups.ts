@@ -1,6 +1,6 @@
 // POST /v1/backups records whether a backup has succeeded, and GET /v1/backups/log serves the log that goes with it.
 // GET /v1/data-disk identifies the node's data disk, so that backups do not fill it. POST /v1/resume resumes the queues
-// and schedules that `restore --paused` has paused.
+// and schedules that a restore has paused.
 
 import { type Static, Type } from 'typebox'
 import { filedUnder } from '../../../common/backup-topics.ts'
@@ -177,7 +177,7 @@ export function addBackups(route: AddRoute, context: ApiContext): void {
       id: 'resumeAll',
       role: 'application',
       tag: 'jobs',
-      summary: 'Resume all queues and schedules that `restore --paused` has paused',
+      summary: 'Resume all queues and schedules that a restore has paused',
       description:
         'Queues that were paused in the backup stay paused, and so do schedules that an operator has paused.',
       query: WaitQuery,

@@ -46,7 +46,7 @@ export function addSchedulePauses(route: AddRoute, context: ApiContext): void {
     {
       ...common,
       id: 'resumeSchedule',
-      summary: 'Resume a schedule that an operator or `restore --paused` has paused',
+      summary: 'Resume a schedule that an operator or a restore has paused',
       description: 'Its rule for missed due times applies to those of the pause.',
       answers: { 200: json('The count is 0 if no such schedule was paused', Resumed) },
       problems: changeProblems,

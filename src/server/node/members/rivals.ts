@@ -315,8 +315,8 @@ export class Rivals implements Duty {
   }
 
   /**
-   * Whether the restored node that answered at this address is a connected member again, as after `reset --undo`. No
-   * later probe would tell. While the address still answers, a member with that name is another machine.
+   * Whether the restored node that answered at this address is a connected member again, because its old files are
+   * back. No later probe would tell. While the address still answers, a member with that name is another machine.
    */
   #isRestoreUndone(place: Place): boolean {
     const { found, isSilent } = place

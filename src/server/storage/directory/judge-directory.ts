@@ -18,8 +18,9 @@ import { snapshotId } from '../snapshots/snapshot-file.ts'
 
 /** Name of the file that marks an incomplete directory of a restore. A restore creates it first and removes it last. */
 export const restoringName = 'restoring'
-/** Name of the marker file of replace-files.ts. It is renamed to `undoneName` when the old files are back. */
+/** Name of the marker file of replace-files.ts. */
 export const replacingName = 'replacing'
+/** Name of a marker file that release 0.12 leaves after an undo or a rollback. Nothing reads it. */
 export const undoneName = 'undone'
 /** Names of the subdirectories with replaced files. See recovery/old-directories.ts. */
 export const oldDirectoryPattern = /^old-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/

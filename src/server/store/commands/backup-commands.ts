@@ -26,8 +26,8 @@ export const BackupCommand = either(
   BackupReport,
   /** The member's backups were copied to another machine. */
   object({ op: oneOf('backup-copied'), member: name }),
-  /** Pauses all queues and schedules, for `restore --paused`. See restore-pause.ts. */
+  /** Pauses all queues and schedules, for a restore. See restore-pause.ts. */
   object({ op: oneOf('pause-all') }),
-  /** Resumes the named schedule. With null, resumes all queues and schedules that `restore --paused` has paused. */
+  /** Resumes the named schedule. With null, resumes all queues and schedules that a restore has paused. */
   object({ op: oneOf('resume'), schedule: orNull(isPlainName) }),
 )

@@ -1,4 +1,4 @@
-// A replacement of a node's files is interrupted at every operation, and then repeated or undone. The old files
+// A replacement of a node's files is interrupted at every operation, and then repeated or rolled back. The old files
 // survive, and no node starts on a mixture.
 
 import assert from 'node:assert/strict'
@@ -8,18 +8,18 @@ import { StorageFullError } from '../../../../src/server/base/errors.ts'
 import { checkBackup } from '../../../../src/server/recovery/check-backup.ts'
 import { hasRun, saveCommandNote } from '../../../../src/server/recovery/named-command.ts'
 import { refuseUsed, restoreDirectory } from '../../../../src/server/recovery/new-directory.ts'
-import { lastUsedIn, nextOldName, oldDirectoriesIn } from '../../../../src/server/recovery/old-directories.ts'
+import { nextOldName, oldDirectoriesIn } from '../../../../src/server/recovery/old-directories.ts'
 import {
+  filesOfNode,
   type HeldDirectory,
-  isUndone,
   markJoinOnly,
   type NestedDisk,
-  putBack,
   replaceFiles,
   rollBack,
 } from '../../../../src/server/recovery/replace-files.ts'
 import { openSurvivor } from '../../../../src/server/recovery/survivor.ts'
 import { isFounded } from '../../../../src/server/storage/directory/open-directory.ts'
+import { createDurably } from '../../../../src/server/storage/disk/disk.ts'
 import { OpenSnapshot } from '../../../../src/server/storage/snapshots/stored-snapshot.ts'
 import { losesEverything, losesSome, MemoryDisk } from '../../../tools/storage/memory-disk.ts'
 import {
@@ -109,11 +109,30 @@ const forms = {
     await replace(held, (path) => restoreDirectory({ ...held, ...nodeOf('c'), directory: path, state, entries: kept }))
   },
   reset: (held: HeldDirectory) => replace(held, (path) => markJoinOnly(held.disk, path)),
-  async undo(held: HeldDirectory) {
-    const from = await lastUsedIn(held.disk, directory)
-    if (from === null || (await isUndone(held))) return
-    await putBack(held, { from, to: await nextOldName(held.disk, directory, 0) })
+  /** The steps with which release 0.12 puts back the files of the newest old directory. */
+  async 'undo of release 0.12'({ disk }: HeldDirectory) {
+    const [from] = await oldDirectoriesIn(disk, directory)
+    const to = await nextOldName(disk, directory, 0)
+    const write = (name: string, text: string) =>
+      createDurably(disk, directory, name, (file) => file.write(Buffer.from(text), 0))
+    async function move(source: string, target: string) {
+      await disk.makeDirectory(target)
+      for (const name of await filesOfNode(disk, source)) await disk.rename(`${source}/${name}`, `${target}/${name}`)
+      for (const path of [target, source]) await disk.syncDirectory(path)
+    }
+    await write('replacing', JSON.stringify({ from, to, areOldFilesOut: false }))
+    await write('restoring', '')
+    await move(directory, `${directory}/${to}`)
+    await write('replacing', JSON.stringify({ from, to, areOldFilesOut: true }))
+    await move(`${directory}/${from}`, directory)
+    await disk.removeDirectory(`${directory}/${from}`)
+    await disk.remove(`${directory}/restoring`)
+    await disk.syncDirectory(directory)
+    await disk.rename(`${directory}/replacing`, `${directory}/undone`)
+    await disk.syncDirectory(directory)
   },
+  /** Every command first rolls back, and `reset --undo` does nothing else. */
+  async rollback() {},
 }
 
 type Form = keyof typeof forms
@@ -122,8 +141,8 @@ async function run(machine: MemoryDisk, form: Form): Promise<MemoryDisk> {
   const held = hold(machine)
   await rollBack(held)
   await forms[form](held)
-  // Success must be durable. A repeated undo may have had nothing to do.
-  if (form !== 'undo') machine.failPower(losesEverything)
+  // Success must be durable. A repeated rollback may have had nothing to do.
+  if (form !== 'rollback') machine.failPower(losesEverything)
   return machine
 }
 
@@ -165,7 +184,7 @@ async function* interruptions(start: MemoryDisk, form: Form): AsyncGenerator<Mem
       if (!['list', 'read', 'size', 'close'].includes(kind) && left-- === 0) machine.halt()
     }
     await run(machine, form).catch((error: unknown) => assert.ok(machine.isHalted, error as Error))
-    if (left >= 0) return assert.ok(step > 10)
+    if (left >= 0) return assert.ok(step > (form === 'rollback' ? 1 : 10))
     for (const failure of [null, losesEverything, losesSome(seeded(step))]) {
       const crashed = machine.copy()
       if (failure !== null) crashed.failPower(failure)
@@ -185,34 +204,52 @@ async function assertWholeOrRefused(machine: MemoryDisk, wholes: readonly string
   assert.ok((await disk.list(directory)).includes('restoring'))
 }
 
-for (const form of ['restore', 'recover', 'reset', 'undo'] as const) {
-  test(`an interrupted ${form} can be repeated or undone, and loses no file`, async () => {
+for (const form of ['restore', 'recover', 'reset'] as const) {
+  test(`an interrupted ${form} can be repeated or rolled back, and loses no file`, async () => {
     const start = await usedMachine()
-    const original = dataOf(start)
-    if (form === 'undo') await run(start, 'restore')
     const [before, after] = [dataOf(start), dataOf(await run(start.copy(), form))]
     assert.notEqual(before, after)
     for await (const machine of interruptions(start, form)) {
       await assertWholeOrRefused(machine, [before, after])
-      assert.equal(dataOf(await run(machine.copy(), 'undo')), original)
+      const hasFinished = dataOf(machine) === after && !machine.files().has(`${directory}/restoring`)
+      const rolledBack = await run(machine.copy(), 'rollback')
+      assert.equal(dataOf(rolledBack), hasFinished ? after : before)
       assert.equal(dataOf(await run(machine, form)), after)
       await assertKept(machine, before)
-      assert.equal(dataOf(await run(machine, 'undo')), original)
     }
   })
 }
 
+test('an interrupted undo of release 0.12 is rolled back, and both sets of files survive', async () => {
+  const start = await usedMachine()
+  const original = dataOf(start)
+  const restored = dataOf(await run(start, 'restore'))
+  const outcomes = new Set<string>()
+  for await (const machine of interruptions(start, 'undo of release 0.12')) {
+    await assertWholeOrRefused(machine, [original, restored])
+    const hasFinished = dataOf(machine) === original && !machine.files().has(`${directory}/restoring`)
+    const current = dataOf(await run(machine, 'rollback'))
+    outcomes.add(current)
+    assert.equal(current, hasFinished ? original : restored)
+    await assertKept(machine, hasFinished ? restored : original)
+    assert.equal(await isFounded(hold(machine).disk, directory), true)
+  }
+  assert.equal(outcomes.size, 2)
+})
+
 for (const marker of ['restoring', 'replacing'])
-  test(`the undo of a restore that stopped before it removed "${marker}" can itself be interrupted`, async () => {
+  test(`the rollback of a restore that stopped before it removed "${marker}" can itself be interrupted`, async () => {
     const start = await usedMachine()
     const original = dataOf(start)
     start.before = ({ kind, path }) => {
       if (kind === 'remove' && path === `${directory}/${marker}`) start.halt()
     }
     await assert.rejects(run(start, 'restore'))
-    for await (const machine of interruptions(start, 'undo')) {
+    // Without "restoring", the new files are complete, and release 0.7 may have run on them.
+    const wanted = marker === 'restoring' ? original : dataOf(start)
+    for await (const machine of interruptions(start, 'rollback')) {
       await assertWholeOrRefused(machine, [original, dataOf(start)])
-      assert.equal(dataOf(await run(machine, 'undo')), original)
+      assert.equal(dataOf(await run(machine, 'rollback')), wanted)
     }
   })
 
@@ -224,22 +261,6 @@ test('a node can start with its old files after a restore has found no room', as
   await assert.rejects(run(machine, 'restore'), StorageFullError)
   assert.equal(dataOf(machine), original)
   assert.equal(await isFounded(hold(machine).disk, directory), true)
-})
-
-test('an undo keeps new files on which release 0.7 may have run', async () => {
-  const start = await usedMachine()
-  start.before = ({ kind, path }) => {
-    if (kind === 'remove' && path === `${directory}/replacing`) start.halt()
-  }
-  await assert.rejects(run(start, 'restore'))
-  await assertKept(await run(start.copy(), 'undo'), dataOf(start))
-})
-
-test('an undo after the interrupted repeat of a command returns to the files from before its first run', async () => {
-  const start = await usedMachine()
-  const original = dataOf(start)
-  await run(start, 'reset')
-  for await (const machine of interruptions(start, 'reset')) assert.equal(dataOf(await run(machine, 'undo')), original)
 })
 
 // Seed 656482235: the marker came back after a power cut, and the node did not start.

@@ -24,7 +24,7 @@ test('dev keeps its data in a folder that the Finder has shown, but not beside o
   await assert.rejects(keptPeerPorts(parent, 3), /files that are not from dev/)
 })
 
-test("a restore and an undo ignore the Finder's files, and leave no old directory that holds only those", async (t) => {
+test("a restore and a rollback ignore the Finder's files, and leave no old directory that holds only those", async (t) => {
   const parent = await temporaryDirectory(t)
   const [backups, dataDir] = [`${parent}/backups`, `${parent}/data`]
   for (const directory of [backups, dataDir]) await showInFinder(directory)
@@ -44,6 +44,9 @@ test("a restore and an undo ignore the Finder's files, and leave no old director
   await run('reset')
   const [old] = await oldDirectories()
   await showInFinder(`${dataDir}/${old}`)
+  const marker = { from: 'replacing-files', to: old, areOldFilesOut: true }
+  await writeFile(`${dataDir}/replacing`, JSON.stringify(marker))
+  await writeFile(`${dataDir}/restoring`, '')
   await run('reset', '--undo', String(old))
   assert.ok(!(await oldDirectories()).includes(String(old)))
 })

@@ -190,7 +190,7 @@ test('a listener becomes an application with hooks on a shortened log, and appli
   assert.match(await (await fetch(`${node.apiUrl}/v1/snapshot`)).text(), /state: a,b,c,d,e,f/)
 })
 
-test('after an undo and a recovery, no barrier passes a database of the cluster that was given up', async (t) => {
+test('after an undo, no barrier passes a database of the cluster that was given up', async (t) => {
   let position = 0
   const server = await startServer((_request, body, response) => {
     const { after, commands } = JSON.parse(String(body))
@@ -201,15 +201,14 @@ test('after an undo and a recovery, no barrier passes a database of the cluster 
   const cluster = await ClusterProcesses.start({ size: 1, env: () => ({ APP_WEBHOOK_URL: server.url }) })
   t.after(() => Promise.all([cluster.close(), server.stop()]))
   const node = await cluster.leader()
-  const recovering = ['recover', node.dataDir, '--replace', '--accept-loss']
-  for (const [value, steps] of [
-    ['kept', [recovering]],
-    ['abandoned', [['reset', '--undo'], recovering]],
-  ] as const) {
+  let source = node.dataDir
+  for (const value of ['kept', 'abandoned']) {
     const { index } = await propose(node, value)
     await until('the delivery', () => position === index)
     await cluster.kill('n1', 'SIGTERM')
-    for (const words of steps) assert.equal((await command(node, ...words)).exitCode, 0)
+    source = JSON.parse(
+      (await command(node, 'recover', source, '--replace', '--accept-loss', '--json')).out,
+    ).oldDirectory
     cluster.start('n1')
     await cluster.serve()
   }

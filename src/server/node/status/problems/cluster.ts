@@ -1,6 +1,7 @@
 // Whether this node belongs to a cluster with a leader and a majority. Without them, all writes through it fail.
 
 import { largestOf } from '../../../../common/lists.ts'
+import { undoSteps } from '../../../base/service-advice.ts'
 import type { MemberStatus, NodeStatus, OtherCluster } from '../../contract.ts'
 import { critical, type FoundProblem, list, plural, sentence, some, warning } from '../../shared/problem.ts'
 
@@ -36,7 +37,7 @@ export function clusterProblems(status: NodeStatus): readonly FoundProblem[] {
   if (otherCluster === null) return leaderProblems(status)
   // Omit the leader problems: this cluster has no leader only because another cluster continues instead.
   if (otherCluster.continues === 'there') return [givesWay(status, otherCluster)]
-  return [...leaderProblems(status), besides(status, otherCluster)]
+  return [...leaderProblems(status), besides(otherCluster)]
 }
 
 /** Returns the critical problem of a cluster that accepts no writes because another cluster continues instead. */
@@ -44,7 +45,7 @@ function givesWay({ id }: NodeStatus, other: OtherCluster): FoundProblem {
   const { id: found, peerAddress, voters, isNewerState, isRestore, isStarting } = other
   if (isRestore) {
     const what = `${found} at ${peerAddress} belongs to a cluster that was restored or recovered, and may have accepted writes since. ${id} has the earlier data, so it stands for no election.`
-    const next = `To continue with the restored cluster, stop ${id}, run \`raft-sidecar reset\` there, and start it again. To give up that cluster's writes instead, stop each of its nodes, run \`raft-sidecar reset --undo\` there, and start it again. If that cluster is gone permanently, restart ${id}.`
+    const next = `To continue with the restored cluster, stop ${id}, run \`raft-sidecar reset\` there, and start it again. To give up that cluster's writes instead, ${undoSteps} If that cluster is gone permanently, restart ${id}.`
     return critical('other-cluster', what, next, withoutLeader)
   }
   // Give no advice to reset while the other cluster is still starting: it is not yet known which cluster continues.
@@ -63,12 +64,12 @@ function givesWay({ id }: NodeStatus, other: OtherCluster): FoundProblem {
 }
 
 /** Returns the warning about another cluster with the same name that does not stop this cluster. */
-function besides(status: NodeStatus, { id, peerAddress, continues, isEarlier }: OtherCluster): FoundProblem {
+function besides({ id, peerAddress, continues, isEarlier }: OtherCluster): FoundProblem {
   const what = `${id} at ${peerAddress} belongs to another cluster with the same name`
   // If the other cluster is older, the operator may be halfway through undoing a restore. Advice to reset its nodes
-  // would then keep the wrong cluster, so mention `reset --undo`.
+  // would then keep the wrong cluster, so mention the undo.
   const undo = isEarlier
-    ? ` If this cluster comes from a restore or a recovery that you want to undo, stop ${status.id} instead, run \`raft-sidecar reset --undo\` there, and start it again.`
+    ? ` If this cluster comes from a restore or a recovery that you want to undo, ${undoSteps}`
     : ''
   if (continues === 'here') {
     const next = `To bring ${id} into this cluster, stop it, run \`raft-sidecar reset\` there, and start it again.`

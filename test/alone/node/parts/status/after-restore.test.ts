@@ -42,7 +42,8 @@ test('the problems of a service name the commands of the installer', () => {
   const [problem] = findProblems(nodeStatus({ leader: null, otherCluster }), { ...settings, service })
   assert.deepEqual(problem?.next?.match(/`.*?`/g), [
     '`raft-sidecar-install orders --rejoin`',
-    '`raft-sidecar-install orders --undo`',
+    '`raft-sidecar reset --list --instance orders`',
+    '`raft-sidecar-install orders --recover old-TIME`',
   ])
 })
 

@@ -2,16 +2,13 @@
 
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { chown, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
+import { chown, mkdir, mkdtemp, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { project } from '../../../../../scripts/build/compile.ts'
-import { holding } from '../../../../../src/cli/offline/holding.ts'
 import { nodeName } from '../../../../../src/server/raft/configuration.ts'
 import type { Entry } from '../../../../../src/server/raft/entry.ts'
-import { nextOldName } from '../../../../../src/server/recovery/old-directories.ts'
-import { putBack } from '../../../../../src/server/recovery/replace-files.ts'
 import { lockDirectory } from '../../../../../src/server/storage/directory/directory-lock.ts'
 import { nodeDisk } from '../../../../../src/server/storage/disk/node-disk.ts'
 import { Cursor } from '../../../../../src/server/storage/small-files/cursor.ts'
@@ -144,19 +141,56 @@ test('--without leaves out an entry at which the store throws, and no other entr
   assert.doesNotMatch(found.store ?? '', /\["k",/, 'the half of the entry that was applied is gone')
 })
 
-test('the new cluster begins above every old directory, even if the clock has gone back', async (t) => {
-  const { from } = await machine(t)
-  const recover = async () =>
-    JSON.parse((await runAt('', ['recover', from, '--replace', '--accept-loss', '--json'])).stdout)
+/** Recovers in place while the clock is a day ahead, so that only the files show how high that cluster began. */
+async function recoveredTomorrow(t: TestContext) {
+  const { from, to } = await machine(t)
+  const recover = async (...words: string[]) => {
+    const { stdout, stderr } = await runAt('', ['recover', ...words, '--accept-loss', '--json'])
+    return JSON.parse(stdout || stderr)
+  }
   const nowMs = Date.now()
   const clock = t.mock.method(Date, 'now', () => nowMs + 86_400_000)
-  const { after: givenUp, oldDirectory } = await recover()
+  const { after: givenUp, oldDirectory: old } = await recover(from, '--replace')
   clock.mock.restore()
-  await holding(from, async (held) =>
-    putBack(held, { from: basename(oldDirectory), to: await nextOldName(nodeDisk, from, nowMs) }),
-  )
-  const { after, last } = await recover()
-  assert.deepEqual([last.index, after.index > givenUp.index, after.term > givenUp.term], [5, true, true])
+  async function assertAbove(...words: string[]) {
+    const { after, last, dataDir } = await recover(...words)
+    assert.deepEqual([last.index, after.index > givenUp.index, after.term > givenUp.term], [5, true, true])
+    assert.deepEqual((await opened(dataDir)).commands, commands)
+    return dataDir
+  }
+  return { from, to, old: old as string, recover, assertAbove }
+}
+
+test('a recovery from an old directory begins above the current files, even if the clock has gone back', async (t) => {
+  const { from, to, old, assertAbove } = await recoveredTomorrow(t)
+  const names = await readdir(old)
+  assert.equal(await assertAbove(old, to), to)
+  assert.equal(await assertAbove(`${old}/`, '--replace'), from)
+  assert.deepEqual(await readdir(old), names)
+})
+
+test('a directory whose files release 0.12 has put back is recovered above the cluster that it left', async (t) => {
+  const { from, old, assertAbove } = await recoveredTomorrow(t)
+  const later = join(from, 'old-21000101T000000Z')
+  await mkdir(later)
+  for (const name of await readdir(from))
+    if (!name.startsWith('old-')) await rename(join(from, name), join(later, name))
+  for (const name of await readdir(old)) await rename(join(old, name), join(from, name))
+  await rm(old, { recursive: true })
+  const marker = { from: basename(old), to: basename(later), areOldFilesOut: true }
+  await writeFile(join(from, 'undone'), JSON.stringify(marker))
+  await assertAbove(from, '--replace')
+  assert.ok(!(await readdir(from)).includes('undone'))
+})
+
+test('an old directory is recovered in place only inside a data directory, which may have lost its files', async (t) => {
+  const { from, old, recover } = await recoveredTomorrow(t)
+  for (const name of await readdir(from)) if (!name.startsWith('old-')) await rm(join(from, name))
+  await writeFile(join(from, 'notes.txt'), '')
+  assert.match(JSON.stringify(await recover(old, '--replace')), /is not a data directory. Nothing was changed/)
+  assert.deepEqual((await readdir(from)).sort(), ['notes.txt', basename(old)])
+  await rm(join(from, 'notes.txt'))
+  assert.equal((await recover(old, '--replace')).dataDir, from)
 })
 
 test('a heap that is too small for the store is named, and nothing is changed', async (t) => {

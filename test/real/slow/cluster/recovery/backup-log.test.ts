@@ -189,19 +189,21 @@ test('after a restore, --log-only takes a whole backup', takesWholeBackup)
 
 test('after an undo within that hour, --log-only fails visibly, and takes the backup when the hour is over', async () => {
   rows.pop()
-  await whileStopped(() => succeed(node, 'reset', '--undo'))
-  const [earlier, logs] = [await namesIn(backups, '.snapshot'), await namesIn(backups, '.log')]
+  const old = (await readdir(node.dataDir))
+    .filter((name) => name.startsWith('old-'))
+    .sort()
+    .at(-1) as string
+  await whileStopped(() => succeed(node, 'recover', join(node.dataDir, old), '--replace', '--accept-loss'))
+  const earlier = await snapshots()
   const { exitCode, stderr } = await run(node, 'snapshot', backups, '--log-only')
   assert.deepEqual([exitCode, await namesIn(backups, '.snapshot')], [1, earlier])
-  // The log of the cluster that has come back goes on.
-  assert.equal((await namesIn(backups, '.log')).length, logs.length + 1)
   assert.match(stderr, /at most one whole backup an hour/)
   assert.match((await run(node, 'status')).stdout, /one failed/)
   await anHourPasses()
   await takesWholeBackup()
-  // The abandoned cluster has the highest indexes, but the newest name chooses.
   const { index } = JSON.parse(await succeed(node, 'restore', backups, '--replace', '--dry-run', '--json'))
-  assert.ok(index <= (await cluster.caughtUp('n1')))
+  const { directories } = JSON.parse(await succeed(node, 'reset', '--list', '--json'))
+  assert.ok(index > directories[1].last.index, 'a restore does not choose the abandoned cluster')
 })
 
 test('after an erasure, the node serves no earlier entry, and --log-only takes a whole backup', async () => {

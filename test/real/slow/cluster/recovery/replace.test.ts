@@ -6,6 +6,7 @@ import { basename, join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { ClusterProcesses, type SidecarProcess } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
+import { createClient } from '../../../../../src/js/client/client.ts'
 import { loadDirectoryConfig } from '../../../../../src/server/config/config.ts'
 import { runAt } from '../../../../tools/cli/command-line.ts'
 
@@ -68,6 +69,11 @@ async function lastTime(): Promise<string> {
   })
 }
 
+async function takeToken(lock: string): Promise<number> {
+  const client = createClient({ url: n1.apiUrl })
+  return await client.lock(lock, ({ token }) => token).finally(() => client.close())
+}
+
 const stop = () => Promise.all([n1, n2].map(({ id }) => cluster.kill(id, 'SIGTERM')))
 const restore = (value: string) => succeeds(n1, 'restore', backups, '--replace', '--until', String(times.get(value)))
 const namesOf = async ({ dataDir }: SidecarProcess) => (await readdir(dataDir)).filter((name) => !/^owner-/.test(name))
@@ -89,12 +95,12 @@ test('a refused command moves no file', async () => {
   assert.match((await run(n1, 'recover', n1.dataDir, '--replace')).stdout, /Nothing was changed/)
   assert.match((await run(n1, 'recover', n1.dataDir, '--accept-loss')).stderr, /either a new data directory or/)
   assert.match((await run(n1, 'restore', backup, '--keep-as', 'old-20510101T000000Z')).stderr, /needs --replace/)
-  assert.match((await run(n1, 'reset', '--undo')).stderr, /has no old files/)
+  assert.match((await run(n1, 'reset', '--undo')).stderr, /no command was interrupted.*has no old files/)
   assert.match((await run({ ...n1, env: {} }, 'reset')).stderr, /add --instance NAME/)
   assert.deepEqual(await namesOf(n1), names)
 })
 
-test('nodes that were all reset found no cluster, and a repeated undo brings their data back', async () => {
+test('nodes that were all reset found no cluster, and the advice of a refused undo brings their data back', async () => {
   await succeeds(n1, 'reset')
   const { oldDirectory } = await succeeds(n2, 'reset')
   assert.deepEqual(await namesOf(n2), ['join-only', basename(oldDirectory)])
@@ -106,7 +112,13 @@ test('nodes that were all reset found no cluster, and a repeated undo brings the
   assert.equal((await run(n1, 'reset')).exitCode, 75)
   await stop()
   await succeeds(n2, 'reset')
-  for (const node of [n1, n2, n1]) await succeeds(node, 'reset', '--undo')
+  const names = await namesOf(n2)
+  const { exitCode, stderr } = await run(n2, 'reset', '--undo')
+  assert.deepEqual([exitCode, await namesOf(n2)], [65, names])
+  // The second reset has left an old directory without data.
+  const commands = [...stderr.matchAll(/`raft-sidecar (recover .*?)`/g)].map(([, words]) => String(words))
+  assert.deepEqual(commands, [`recover ${oldDirectory} --replace --accept-loss`])
+  await succeeds(n2, ...String(commands[0]).split(' '))
   await startsWith('wrong', n1, n2)
   await stop()
 })
@@ -118,8 +130,12 @@ test('a node does not take a half-replaced directory for an empty one', async ()
   await writeFile(join(n2.dataDir, 'restoring'), '')
   cluster.start('n2')
   assert.equal(await cluster.exit('n2'), 65)
-  assert.match((await succeeds(n2, 'reset', '--undo')).stderr, /was interrupted/)
+  assert.match((await run(n2, 'reset', '--undo')).stdout, /has the files from before the interrupted command/)
   assert.ok((await namesOf(n2)).includes('metafile'))
+  assert.equal((await run(n2, 'reset', '--undo')).exitCode, 65)
+  // A log continues only a backup of its own cluster.
+  await startsWith('wrong', n1, n2)
+  await writeHistory('early', 'middle', 'late', 'wrong')
 })
 
 test('each further restore finds the log that holds its time', async () => {
@@ -134,14 +150,14 @@ test('each further restore finds the log that holds its time', async () => {
     await startsWith(value, n1)
     await stop()
   }
-  await succeeds(n1, 'reset', '--undo', first.oldDirectory)
-  await succeeds(n1, 'recover', n1.dataDir, '--replace', '--accept-loss')
+  await succeeds(n1, 'recover', first.oldDirectory, '--replace', '--accept-loss')
   await startsWith('wrong(?! again)', n1)
 })
 
-test('a repeat with the same name keeps the new writes, and that name undoes the restore on every node', async () => {
+test('a repeat with the same name keeps the new writes, and an undo keeps the fencing tokens rising', async () => {
   await succeeds(n2, 'reset')
   await startsWith('wrong', n2)
+  const tokens = [await takeToken('first')]
   await writeHistory('wanted', 'regretted')
   const name = 'old-20510101T000000Z'
   const restoring = ['restore', backups, '--replace', '--until', String(times.get('wanted')), '--keep-as']
@@ -152,6 +168,7 @@ test('a repeat with the same name keeps the new writes, and that name undoes the
     assert.equal((await succeeds(n2, 'reset', '--keep-as', name)).oldDirectory, join(n2.dataDir, name))
     await startsWith(value, n1, n2)
     await call(n1, { method: 'PUT', body: 'since' })
+    tokens.push(await takeToken(value))
     assert.match((await run(n1, 'reset', '--list')).stdout, /current files +in use/)
     await stop()
   }
@@ -166,17 +183,24 @@ test('a repeat with the same name keeps the new writes, and that name undoes the
   const [restored, old] = (await succeeds(n1, 'reset', '--list')).directories
   assert.equal(old.name, name)
   assert.ok(old.timestamp > String(times.get('regretted')) && old.last.index < restored.after)
-  for (const node of [n1, n2]) {
-    assert.match((await succeeds(node, 'reset', '--undo', name)).stderr, /^Undoing .* lowers fencing tokens/)
-    assert.equal((await succeeds(node, 'reset', '--undo', name)).from, null)
-  }
-  assert.deepEqual((await succeeds(n1, 'reset', '--list')).directories[0], { ...old, name: null })
-  assert.equal((await run(n1, 'reset', '--undo', 'old-20510101T000009Z')).exitCode, 65)
+  const refused = await run(n1, 'reset', '--undo', name)
+  assert.deepEqual(
+    [refused.exitCode, refused.stderr.includes(`recover ${join(n1.dataDir, name)} --replace`)],
+    [65, true],
+  )
+  assert.deepEqual((await succeeds(n1, 'reset', '--list')).directories[0], restored)
 
-  const { after } = await succeeds(n1, 'recover', n1.dataDir, '--replace', '--accept-loss')
-  assert.ok(after.index > restored.last.index)
-  await succeeds(n2, 'reset')
+  const undoing = ['--replace', '--accept-loss', '--keep-as', 'old-20510101T000009Z']
+  assert.match((await succeeds(n2, 'recover', join(n2.dataDir, name), ...undoing)).stderr, /lacks everything that was/)
+  assert.equal((await succeeds(n2, 'recover', join(n2.dataDir, name), ...undoing)).repeated, true)
+  assert.match((await run(n2, 'recover', n2.dataDir, ...undoing)).stderr, /`recover old-.*` has used that name/)
+  await succeeds(n1, 'reset')
   await startsWith('regretted', n1, n2)
+  tokens.push(await takeToken('last'))
+  assert.deepEqual(
+    tokens,
+    [...new Set(tokens)].sort((a, b) => a - b),
+  )
 })
 
 test('the list names a damaged old directory and an empty one, beside the others', async () => {

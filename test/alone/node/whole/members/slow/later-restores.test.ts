@@ -57,7 +57,10 @@ test('a member stands for no election beside a later restore, also when that fal
   kit.transport.places.clear()
   await kit.advance(longMs)
   assert.equal(hasStood(kit), false)
-  assert.match(adviceOf(kit) ?? '', /stop n1, run `raft-sidecar reset` there.*`raft-sidecar reset --undo`.*restart n1/)
+  assert.match(
+    adviceOf(kit) ?? '',
+    /stop n1, run `raft-sidecar reset` there.*recover DATA_DIR\/old-TIME --replace`.*restart n1/,
+  )
 })
 
 test('a member does not stand before the restored node has had time to answer', async () => {
@@ -166,7 +169,7 @@ test('a restored node does not advise its own reset until the old members have a
   assert.equal(kit.node.leader()?.self, true)
   assert.match(
     adviceOf(kit) ?? '',
-    /^To bring n2 into this cluster.* to undo, stop n1 instead, run `raft-sidecar reset --undo`/,
+    /^To bring n2 into this cluster.* to undo, stop all nodes.* `raft-sidecar recover DATA_DIR\/old-TIME --replace`/,
   )
   answer(true)
   await kit.advance(2000)
