@@ -56,33 +56,35 @@ Commands:
       Print this help.
 
 Commands that stop the node, replace its data, and start it:
-  NAME --restore [BACKUP] [--until TIME|INDEX] [--log PATH] [--paused]
-      Go back to a backup, by default the newest on this machine, without any
-      log. If BACKUP is a directory, go to the end of its log. Run this on one
-      machine only, after --hold on all and --rejoin on the others. --until goes
-      back to a time or a log index, and --paused pauses queues and schedules.
-      `raft-sidecar restore --help` explains the options.
+  NAME --restore [BACKUP] [--until TIME|INDEX] [--log PATH]
+      Go back to the end of the log in a directory of backups, by default that
+      of this machine. If BACKUP is one file, go back to it without any log. Run
+      this on one machine only, after --hold on all and --rejoin on the others.
+      --until goes back to a time or a log index. `raft-sidecar restore --help`
+      explains the options.
+  NAME --restore ... --paused  NAME --restore ... --no-paused
+      Queues and schedules begin paused, until `raft-sidecar resume`. With
+      --no-paused, they run immediately, so finished jobs may run again.
   NAME --restore ... --listener-at POSITION
-      Keep the commands after a listener's dump. Without BACKUP, this uses the
-      directory of this machine's backups, with its log.
+      Keep the commands after a listener's dump.
   NAME --restore ... --dry-run
       Only check the restore, and say what it would lose. This neither stops nor
       starts the node.
-  NAME --recover [--accept-loss] [--without INDEX,...]
+  NAME --recover [OLD] [--accept-loss] [--without INDEX,...]
       Begin a new cluster with the data of this node, when the majority is lost
-      permanently. --without leaves out entries that crash the store. Run this
-      on one machine only. First read `raft-sidecar recover --help`.
+      permanently. To undo a restore, give the old directory in which it has
+      kept the files. --without leaves out entries that crash the store. Run
+      this on one machine only. First read `raft-sidecar recover --help`.
   NAME --rejoin
       Empty this node, so that it joins again. Run this on each other machine
       before --restore or --recover, while all nodes are held.
   --keep-as OLD
-      Name the folder in which --restore, --recover or --rejoin keeps the files,
-      such as old-20300101T140500Z. With the same name, a repeated command only
-      restarts the node.
-  NAME --undo [OLD]
-      Put back the files that --restore, --recover or --rejoin has replaced. OLD
-      is the folder that holds them. This lowers fencing tokens. To keep them
-      rising, use --hold first, and --recover afterwards.
+      Name the old directory in which --restore, --recover or --rejoin keeps the
+      files, such as old-20300101T140500Z. With the same name, a repeated
+      command only restarts the node.
+  NAME --undo
+      Roll back an interrupted --restore, --recover or --rejoin. To undo one
+      that has finished, use --recover OLD, which keeps fencing tokens rising.
   NAME --begin-empty
       Move this machine's backups into a subdirectory, so that its node without
       data may found an empty cluster. Run this on each machine.
@@ -118,11 +120,12 @@ Secrets, which are copied to where only root can read them:
       Use both the secret and the certificates, while a cluster changes from one
       to the other. Give it after NAME.
   API_TOKENS_FILE=FILE
-      The tokens of the API. A running node that already has such a file reads
-      the new one without a restart. An empty value removes these tokens. The
-      installer refuses a file that replaces the token of a running application.
-      This check covers only systemd services that load NAME.application-token
-      as the credential API_TOKEN. Check other applications yourself.
+      The tokens of the API. A new service needs this or API_TOKEN_FILE. An
+      empty value opts out, or removes these tokens. A running node that already
+      has such a file reads the new one without a restart. The installer refuses
+      a file that replaces the token of a running application. This check covers
+      only systemd services that load NAME.application-token as the credential
+      API_TOKEN. Check other applications yourself.
   API_TOKEN_FILE=FILE
       A single token, with the role `operator`.
   APP_SECRET_FILE=FILE
@@ -154,9 +157,9 @@ Files:
 END
 }
 
-fail() {
-  echo "raft-sidecar-install: $*" >&2
-  exit 1
+fail() { # MESSAGE [EXIT_CODE]
+  echo "raft-sidecar-install: $1" >&2
+  exit "${2:-1}"
 }
 
 settings=/etc/raft-sidecar
@@ -519,6 +522,30 @@ drop_in() {
   echo "$units/raft-sidecar@$name.service.d/credentials.conf"
 }
 
+has_tokens() {
+  [ -e "$(tokens_file)" ] || [ -n "$(single_token)" ] ||
+    [ -n "$(saved_value API_TOKEN)$(saved_value API_TOKEN_FILE)$(saved_value API_TOKENS_FILE)" ]
+}
+
+# A new service is open only on request. The installer draws no tokens, because they would differ on each machine.
+check_tokens() { # [SETTING=VALUE ...]
+  chosen=
+  for setting; do
+    case $setting in
+      API_TOKEN_FILE=) [ -z "$(single_token)" ] ||
+        fail "Cannot empty API_TOKEN_FILE. To remove that token, delete $(credential API_TOKEN), and repeat this command" ;;
+      API_TOKENS_FILE= | API_TOKEN_FILE=-) ;;
+      API_TOKENS_FILE=* | API_TOKEN_FILE=*) [ -r "${setting#*=}" ] || fail "Cannot read the file for ${setting%%=*}. Nothing was changed" ;;
+      *) continue ;;
+    esac
+    chosen=yes
+  done
+  [ -z "$chosen" ] || return 0
+  # Settings alone do not make a service, because a first attempt that has failed leaves them behind.
+  if [ -e "$env" ] && { [ -e "$(drop_in)" ] || [ -e "$(data_directory)" ] || has_tokens; }; then return; fi
+  fail "Cannot set up raft-sidecar@$name without tokens, because every user of this machine could do everything. Nothing was changed. Run \`(umask 077 && raft-sidecar token root operator > $name.tokens && raft-sidecar token application application >> $name.tokens)\` once, copy the file to every machine, and add API_TOKENS_FILE=$name.tokens. If the cluster runs already, give its file instead. To run without tokens, add API_TOKENS_FILE= with an empty value"
+}
+
 # Whether the service gets its secret beside certificates. That lasts until one of the two is given again.
 keeps_secret() { # [ARGUMENT ...]
   case " $* " in
@@ -724,10 +751,11 @@ install_instance() { # NAME [SETTING=VALUE ...]
     *" MEMBERS="* | *" JOIN="*) ;;
     *) fail "Give MEMBERS=n1=10.0.0.1:4000,... to found a cluster, or JOIN=10.0.0.1:4000 to join one" ;;
   esac
+  check_tokens "$@"
   check_settings "$@"
   ! is_held || restarts=
   [ -z "$restarts" ] || check_release
-  [ -n "$restarts" ] || case " $* " in
+  [ -n "$restarts" ] || [ ! -e "$(tokens_file)" ] || case " $* " in
     *' API_TOKENS_FILE= '*) fail 'Removing the tokens needs a restart. Repeat this command without --no-restart or a hold' ;;
   esac
   install_units
@@ -743,7 +771,7 @@ install_instance() { # NAME [SETTING=VALUE ...]
   for setting; do
     value=${setting#*=}
     case $setting in
-      --keep-secret | --no-restart | --backup-log=*) ;;
+      --keep-secret | --no-restart | --backup-log=* | API_TOKEN_FILE=) ;;
       PEER_SECRET_FILE=*)
         keep_credential PEER_SECRET "$value"
         keeps_secret "$@" || for part in TLS_CERT TLS_KEY TLS_CA; do rm -f "$(credential "$part")"; done
@@ -789,8 +817,7 @@ install_instance() { # NAME [SETTING=VALUE ...]
   fi
   # Until the restart, the installer itself needed a token.
   [ -z "$opens" ] || rm -rf "${settings:?}/private/$name"
-  [ -e "$(tokens_file)" ] || [ -n "$(single_token)" ] ||
-    [ -n "$(saved_value API_TOKEN)$(saved_value API_TOKEN_FILE)$(saved_value API_TOKENS_FILE)" ] ||
+  has_tokens ||
     echo "raft-sidecar@$name has no tokens, so every user of this machine may do everything. See $package/docs/operate/security.md" >&2
   check_applications
   [ ! -e "$settings/$name.managed" ] || echo "Put changed settings into cluster.yaml too, or its next apply reverts them." >&2
@@ -895,26 +922,53 @@ while_stopped() { # COMMAND [ARGUMENT ...]
   [ "$1" = reset ] || echo "To reset and start each other node, run there: raft-sidecar-install $name --rejoin"
 }
 
+# Whether an argument of --restore or --recover names files, and is neither an option nor the value of one.
+is_source() { # PREVIOUS ARGUMENT
+  case $1 in --until | --listener-at | --log | --keep-as | --without) return 1 ;; esac
+  case $2 in -*) return 1 ;; esac
+}
+
 restore() { # [ARGUMENT ...]
-  default=$(find "$backups/$name/" -maxdepth 1 -name '*.snapshot' 2>/dev/null | sort | tail -n 1)
   given=
   previous=
-  how=while_stopped
   for argument; do
-    case $argument in
-      --until | --until=* | --listener-at | --listener-at=*) default=$backups/$name ;;
-      --dry-run) how=with_heap ;;
-      -*) ;;
-      *) case $previous in --until | --listener-at | --log | --keep-as) ;; *) given=yes ;; esac ;;
-    esac
+    ! is_source "$previous" "$argument" || given=yes
     previous=$argument
   done
-  [ -n "$given$default" ] || fail "Cannot restore: $backups/$name has no backup. Give the path of one after --restore"
-  if [ -z "$given" ] && [ -f "$default" ] && [ -n "$(find "$backups/$name/" -maxdepth 1 -name '*.log')" ]; then
-    echo "This leaves out the log in $backups/$name. To use it too: raft-sidecar-install $name --restore $backups/$name" >&2
+  if [ -z "$given" ]; then
+    [ -d "$backups/$name" ] || fail "Cannot restore: $backups/$name does not exist. Give a directory of backups after --restore"
+    set -- "$backups/$name" "$@"
   fi
-  [ -n "$given" ] || set -- "$default" "$@"
-  "$how" restore --replace "$@"
+  case " $* " in *' --dry-run '*) with_heap restore --replace "$@"; return ;; esac
+  # Files that cannot be restored must not cost a running node its restart.
+  ! systemctl is-active --quiet "raft-sidecar@$name" || with_heap restore --replace --dry-run "$@" >/dev/null
+  while_stopped restore --replace "$@"
+}
+
+recover() { # [ARGUMENT ...]
+  directory=$(data_directory)
+  unset old
+  previous=
+  for argument; do
+    shift
+    if [ -z "${old+given}" ] && is_source "$previous" "$argument"; then old=$argument; else set -- "$@" "$argument"; fi
+    previous=$argument
+  done
+  if [ -n "${old+given}" ]; then
+    case ${old%/} in */*) ;; *) old=$directory/$old ;; esac
+    # `recover --replace` would change any other directory, and leave the data of the service as it is.
+    directory=$(find -H "$directory" -mindepth 1 -maxdepth 1 -type d -name 'old-*Z' -samefile "${old%/}/" 2>/dev/null) || true
+    [ -n "$directory" ] ||
+      fail "Cannot recover $old: it is not an old directory of raft-sidecar@$name. Nothing was changed. \`raft-sidecar reset --instance $name --list\` names them"
+  fi
+  while_stopped recover "$directory" --replace "$@"
+}
+
+# No node runs beside the marker of an interrupted command, so a refusal stops none.
+undo() { # [ARGUMENT ...]
+  [ -e "$(data_directory)/replacing" ] ||
+    fail "Cannot undo: raft-sidecar@$name has no interrupted command. Nothing was changed. To go back to earlier files, run \`raft-sidecar-install $name --recover OLD-DIRECTORY\` on one machine, which keeps fencing tokens rising. First read $package/docs/operate/other-tools.md" 65
+  while_stopped reset --undo "$@"
 }
 
 begin_empty() { # [ARGUMENT ...]
@@ -949,9 +1003,9 @@ replace_data() { # NAME FORM [ARGUMENT ...]
   record_disks
   case $form in
     --restore) restore "$@" ;;
-    --recover) while_stopped recover "$(data_directory)" --replace "$@" ;;
+    --recover) recover "$@" ;;
     --rejoin) while_stopped reset "$@" ;;
-    --undo) while_stopped reset --undo "$@" ;;
+    --undo) undo "$@" ;;
     --begin-empty) begin_empty "$@" ;;
   esac
 }

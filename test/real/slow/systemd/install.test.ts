@@ -21,6 +21,7 @@ import { judgeStop } from '../../../../src/cli/commands/safe-to-stop.ts'
 import { programFile } from '../../../../src/common/package.ts'
 import { readInstance } from '../../../../src/server/config/client-config.ts'
 import { newPeerSecret, parsePeerSecrets } from '../../../../src/server/config/config.ts'
+import { replacingName } from '../../../../src/server/storage/directory/judge-directory.ts'
 import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
 import { needsLinux } from '../../../tools/platform.ts'
 import { fleet, lost, member, statusOf } from '../../../tools/statuses.ts'
@@ -230,7 +231,7 @@ it(
       `fail put use_name agent saved_value data_directory disks_file missing_disk disk_lines tie_to_disks record_disks
     check_disks upgrade install_instance replace_data`.split(/\s+/)
     const idle =
-      'install_units provide_application_token provide_application_urls restart check_application_urls check_settings check_release check_systemd find_node'
+      'install_units provide_application_token provide_application_urls restart check_tokens check_application_urls check_settings check_release check_systemd find_node'
     const faked = `${idle.replace(/\w+/g, '$&() { :; };')} instances() { echo shop; }; while_stopped() { echo "$1"; }
     systemctl() { case $* in show*sidecar@shop) echo -/optional /bound/shop:/inside:rbind ;; esac; }
     mountpoint() { echo "$mounted" | grep -Fqx "$2"; }`
@@ -267,8 +268,14 @@ it(
   },
 )
 
-/** Installs `shop` with its settings in `directory`. Each step that would change the machine only prints its name. */
+/** Installs `shop`, which has a file of tokens already. */
 function install(directory: string, ...given: readonly string[]) {
+  writeFileSync(`${directory}/tokens`, '')
+  return installExactly(directory, `API_TOKENS_FILE=${directory}/tokens`, ...given)
+}
+
+/** Installs `shop` with its settings in `directory`. Each step that would change the machine only prints its name. */
+function installExactly(directory: string, ...given: readonly string[]) {
   const real = [
     'fail',
     'put',
@@ -287,15 +294,21 @@ function install(directory: string, ...given: readonly string[]) {
     'application_token_file',
     'provide_application_urls',
     'choose_backup_log',
+    'data_directory',
+    'drop_in',
+    'has_tokens',
+    'check_tokens',
+    'keep_single_token',
     'install_instance',
   ]
   const faked =
-    'check_disks check_settings record_disks install_units write_drop_in provide_application_token systemctl is_outdated restart tokens_file single_token check_applications'
+    'check_disks check_settings record_disks install_units write_drop_in provide_application_token systemctl is_outdated restart check_applications'
   const run = [
     `eval "$(sed -n '${real.map((name) => `/^${name}()/,/^}/p`).join('; ')}' "$0")"`,
     ...faked.split(' ').map((name) => `${name}() { echo ${name}; }`),
     'umask 077; setpriv() { false; }; is_held() { false; }; check_systemd() { :; }; find_node() { :; }',
-    'check_release() { :; }',
+    'check_release() { :; }; data=$settings/data',
+    'tokens_file() { echo "$settings/tokens"; }; single_token() { cat "$settings/shop.token" 2>/dev/null || true; }',
     'keep_tokens() { cat "$settings/shop.application-variables"; }',
     'install_instance shop JOIN=127.0.0.1:4000 "$@"',
   ]
@@ -323,21 +336,109 @@ it('only a new service saves its log unasked, and a choice stays until the next 
   assert.equal(after('--backup-log=with-backups'), 'service')
 })
 
-it('a restore replays the log only when it is given a directory, a point or a dump', onLinux, async (t) => {
-  const backups = await temporaryDirectory(t)
-  mkdirSync(`${backups}/shop`)
-  for (const file of ['1.snapshot', '2.snapshot', '3-4.log']) writeFileSync(`${backups}/shop/${file}`, '')
-  const restore = (given: string) =>
-    withFunctions(['restore'], `while_stopped() { shift 2; printf %s "$*"; }; restore ${given}`, {
-      backups,
-      name: 'shop',
-    })
-  assert.equal(restore('--paused').stdout, `${backups}/shop/2.snapshot --paused`)
-  assert.match(restore('').stderr, RegExp(`leaves out the log.*raft-sidecar-install shop --restore ${backups}/shop\n$`))
-  for (const given of ['--until 7', `${backups}/shop/1.snapshot`]) assert.equal(restore(given).stderr, '')
-  for (const given of ['--until 7', '--listener-at 7', '--listener-at=7'])
-    assert.equal(restore(given).stdout, `${backups}/shop ${given}`)
-  for (const given of ['copies', '--listener-at 7 copies']) assert.equal(restore(given).stdout, given)
+it('a new service without tokens is refused before any change, with commands that make them', onLinux, async (t) => {
+  const directory = await temporaryDirectory(t)
+  const { status, stdout, stderr } = installExactly(directory, 'ZONE=a')
+  assert.deepEqual([status, stdout, readdirSync(directory)], [1, 'check_disks\n', []])
+  const [, advice = ''] = /`(.*)` once.* add API_TOKENS_FILE=shop\.tokens/.exec(stderr) ?? assert.fail(stderr)
+  const follow = `cd "$directory"; ${advice}; raft-sidecar tokens shop.tokens`
+  const listed = withFunctions([], follow.replaceAll('raft-sidecar', '"$node" "$program"'), { directory }).stdout
+  assert.match(listed, /^root +operator\napplication +application$/m)
+  assert.equal(statSync(`${directory}/shop.tokens`).mode & 0o777, 0o600)
+  for (const name of ['API_TOKENS_FILE', 'API_TOKEN_FILE']) {
+    assert.match(installExactly(directory, `${name}=${directory}/missing`).stderr, /Cannot read the file/)
+    assert.deepEqual(readdirSync(directory), ['shop.tokens'])
+  }
+})
+
+it('an empty value sets up a new service without tokens, and none is drawn', onLinux, async (t) => {
+  for (const given of ['API_TOKENS_FILE=', 'API_TOKEN_FILE=']) {
+    const directory = await temporaryDirectory(t)
+    assert.equal(installExactly(directory, '--no-restart', given).status, 0)
+    assert.match(installExactly(directory, given).stderr, /has no tokens/)
+    assert.doesNotMatch(readFileSync(`${directory}/shop.env`, 'utf8'), /TOKEN/)
+  }
+})
+
+it('a single token sets up a new service, and an empty value does not seem to remove it', onLinux, async (t) => {
+  const directory = await temporaryDirectory(t)
+  writeFileSync(`${directory}/single`, '0123456789abcdef')
+  for (const given of [`API_TOKEN_FILE=${directory}/single`, 'ZONE=a'])
+    assert.equal(installExactly(directory, given).stderr, '')
+  assert.match(installExactly(directory, 'API_TOKEN_FILE=').stderr, /Cannot empty API_TOKEN_FILE/)
+})
+
+it(
+  'an existing service needs no tokens, but the settings of a failed attempt are not a service',
+  onLinux,
+  async (t) => {
+    for (const remains of ['raft-sidecar@shop.service.d/credentials.conf', 'data/shop']) {
+      const directory = await temporaryDirectory(t)
+      writeFileSync(`${directory}/shop.env`, '')
+      assert.match(installExactly(directory).stderr, /Cannot set up .* without tokens/)
+      mkdirSync(`${directory}/${remains}`, { recursive: true })
+      assert.equal(installExactly(directory).status, 0)
+    }
+  },
+)
+
+/** Replaces the data of `shop`. Prints each command of raft-sidecar, and each stop and start, on standard error. */
+function replaceData(root: string, given: string, { isActive = false, exitCode = 0 } = {}) {
+  const real = ['fail', 'use_name', 'while_stopped', 'is_source', 'restore', 'recover', 'undo', 'replace_data']
+  const faked = `${'check_disks find_node record_disks'.replace(/\w+/g, '$&() { :; };')} is_held() { false; }
+    data_directory() { echo "$settings/data/"; }; start() { echo start >&2; }
+    with_heap() { echo "$*" >&2; return ${exitCode}; }
+    systemctl() { if [ "$1" = stop ]; then echo stop >&2; else ${isActive} && { [ $# = 3 ] || echo active; }; fi; }`
+  for (const path of ['shop', 'data']) mkdirSync(`${root}/${path}`, { recursive: true })
+  writeFileSync(`${root}/shop.env`, '')
+  const variables = { settings: root, backups: root, package: root }
+  const { status, stderr } = withFunctions(real, `${faked}; cd "$settings"; replace_data shop ${given}`, variables)
+  return { status, steps: stderr.replaceAll(root, '').replaceAll('//', '/').trim().split('\n') }
+}
+
+it('a restore gets the whole directory of backups, and only the flags that were given', onLinux, async (t) => {
+  const root = await temporaryDirectory(t)
+  mkdirSync(`${root}/shop`)
+  for (const file of ['1.snapshot', '2.snapshot', '3-4.log']) writeFileSync(`${root}/shop/${file}`, '')
+  const stepsOf = (given: string) => replaceData(root, `--restore ${given}`).steps
+  for (const given of ['', '--paused', '--no-paused', '--until 7', '--listener-at=7', '--keep-as old-1'])
+    assert.deepEqual(stepsOf(given), ['stop', `restore --replace /shop ${given}`.trim(), 'start'])
+  for (const given of ['copies', '--listener-at 7 copies', '--no-paused 1.snapshot'])
+    assert.deepEqual(stepsOf(given), ['stop', `restore --replace ${given}`, 'start'])
+})
+
+it('a running node stops only for a restore that has passed a dry run', onLinux, async (t) => {
+  const root = await temporaryDirectory(t)
+  const restore = (given: string, exitCode = 0) => replaceData(root, `--restore ${given}`, { isActive: true, exitCode })
+  const dryRun = 'restore --replace --dry-run copies'
+  assert.deepEqual(restore('copies', 65), { status: 65, steps: [dryRun] })
+  assert.deepEqual(restore('copies'), { status: 0, steps: [dryRun, 'stop', 'restore --replace copies', 'start'] })
+  for (const status of [0, 65]) assert.deepEqual(restore('--dry-run copies', status), { status, steps: [dryRun] })
+})
+
+it('--undo rolls back an interrupted command, and otherwise stops nothing and names --recover', onLinux, async (t) => {
+  const root = await temporaryDirectory(t)
+  for (const given of ['--undo', '--undo old-20300101T140500Z']) {
+    const { status, steps } = replaceData(root, given, { isActive: true })
+    assert.deepEqual([status, steps.length], [65, 1])
+    assert.match(String(steps[0]), /`raft-sidecar-install shop --recover OLD-DIRECTORY`/)
+  }
+  writeFileSync(`${root}/data/${replacingName}`, '')
+  assert.deepEqual(replaceData(root, '--undo'), { status: 0, steps: ['stop', 'reset --undo', 'start'] })
+})
+
+it('--recover takes an old directory of the service, and no other directory', onLinux, async (t) => {
+  const root = await temporaryDirectory(t)
+  const old = 'old-20300101T140500Z'
+  for (const path of [`data/${old}`, 'data/other', `copies/${old}`]) mkdirSync(`${root}/${path}`, { recursive: true })
+  symlinkSync(`${root}/data`, `${root}/link`)
+  const flags = '--without 7 --keep-as old-20310101T000000Z --accept-loss'
+  const stepsOf = (given: string) => replaceData(root, `--recover ${given}`).steps
+  assert.deepEqual(stepsOf(flags), ['stop', `recover /data/ --replace ${flags}`, 'start'])
+  for (const given of [`${old} ${flags}`, `${flags} ${old}/`, `${root}/link/${old} ${flags}`])
+    assert.deepEqual(stepsOf(given), ['stop', `recover /data/${old} --replace ${flags}`, 'start'])
+  for (const given of [`copies/${old}`, 'old-20290101T000000Z', 'other', '..', "''"])
+    assert.match(stepsOf(`${given} ${flags}`).join('\n'), /^[^\n]*is not an old directory[^\n]*$/, given)
 })
 
 it('a node learns of backups, and of a disk that may hold some, until they are set aside', onLinux, async (t) => {
@@ -411,7 +512,7 @@ it(
 )
 
 it('a new application has its variables before the token that lets it start', onLinux, async (t) => {
-  const { stdout } = install(await temporaryDirectory(t), 'API_TOKENS_FILE=tokens', 'API_LISTEN=127.0.0.1:5001', hooks)
+  const { stdout } = install(await temporaryDirectory(t), 'API_LISTEN=127.0.0.1:5001', hooks)
   assert.ok(stdout.includes(`RAFT_DEFAULT_URL=http://127.0.0.1:5001\nRAFT_${hooks}\n`), stdout)
 })
 

@@ -138,7 +138,7 @@ export async function moveFromNpm(world: World): Promise<void> {
 async function installWithoutTokens(world: World, host: 'name' | 'address'): Promise<void> {
   await shareSecrets(world)
   const members = world.members.map((machine) => `${machine.name}=${machine[host]}:4000`)
-  const settings = `PEER_SECRET_FILE=/root/peer.secret ${usualSettings} MEMBERS=${members.join()}`
+  const settings = `PEER_SECRET_FILE=/root/peer.secret API_TOKENS_FILE= ${usualSettings} MEMBERS=${members.join()}`
   for (const machine of world.members)
     await machine.sh(`raft-sidecar-install orders NODE_ID=${machine.name} ${settings}`)
 }

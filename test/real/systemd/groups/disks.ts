@@ -44,7 +44,7 @@ export async function checkDisks(world: World): Promise<void> {
   await sh(`cat >/etc/systemd/system/device.service <<'END'\n${device}\nEND`)
   await sh(`mkdir -p /srv/data /srv/new /srv/backups /mnt/disk ${data} ${backups} && chmod 700 /var/lib/private &&
     mount --bind /srv/data ${data} && mount --bind /srv/backups ${backups} &&
-    raft-sidecar secret | raft-sidecar-install orders PEER_SECRET_FILE=- NODE_ID=${machine.name} MEMBERS=${machine.name}=${machine.address}:4000 &&
+    raft-sidecar secret | raft-sidecar-install orders PEER_SECRET_FILE=- API_TOKENS_FILE= NODE_ID=${machine.name} MEMBERS=${machine.name}=${machine.address}:4000 &&
     raft-sidecar status --wait && raft-sidecar set balance high && systemctl start raft-sidecar-backup@orders`)
 
   // The disks are not in /etc/fstab, and an earlier release has made the installation.

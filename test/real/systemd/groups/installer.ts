@@ -2,10 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { load } from 'js-yaml'
+import { replacingName } from '../../../../src/server/storage/directory/judge-directory.ts'
 import { checkClosed } from '../machines/access.ts'
 import type { Machine } from '../machines/machine.ts'
 import { checkEarlierDropIn } from '../machines/protection.ts'
-import { commandsOf, issueCertificates, stepsOf, yamlOf } from '../manual.ts'
+import { commandIn, commandsOf, issueCertificates, stepsOf, yamlOf } from '../manual.ts'
 import { appliedBy, type World } from '../world.ts'
 import {
   checkRestored,
@@ -101,7 +102,9 @@ export async function checkInstallerSecrets(world: World): Promise<void> {
 export async function checkInstallerGoesBack(world: World): Promise<void> {
   const { clients, members } = world
   const [n1, n2, n3] = world.machines
-  const safeOrder = stepsOf('Restore or recover with the installer')
+  const section = 'Restore or recover with the installer'
+  const safeOrder = stepsOf(section)
+  const fencingToken = async () => BigInt(await n1.sh('raft-sidecar lock migrations -- printenv RAFT_FENCING_TOKEN'))
   const newName = () => `old-${new Date().toISOString().replace(/[-:]|\.\d+/g, '')}`
   /** Without a hold, and with the source first. */
   async function restoreAs(old: string, { time }: Moment): Promise<void> {
@@ -119,17 +122,12 @@ export async function checkInstallerGoesBack(world: World): Promise<void> {
     for (const _ of ['first time', 'again']) await restoreAs(old, moment)
     await checkRestored(world, moment, first)
   })
-  await world.step('Undo without a recovery', async () => {
-    const old = newName()
-    const { from } = await restoreByMistake(world, (moment) => restoreAs(old, moment))
-    await withoutApplications(world, async () => {
-      await world.each('systemctl stop raft-sidecar@orders')
-      assert.match(await n1.sh(`raft-sidecar reset --instance orders --undo ${old} 2>&1`), /lowers fencing tokens/)
-      await world.inTurn(`${installer} orders --undo ${old}`)
-      clients.forget((_, index) => index >= from)
-    })
-    await world.settled()
-  })
+  await world.smoothStep('--undo refuses a finished command, and stops no node', () =>
+    world.unchanged(async () => {
+      const stderr = /raft-sidecar-install orders --recover OLD-DIRECTORY/
+      await assert.rejects(n1.sh(`${installer} orders --undo`), { code: 65, stderr })
+    }),
+  )
   await world.step('Recover from the loss of a majority', async () => {
     const survives = await appliedBy(n1)
     for (const machine of [n2, n3]) await machine.sh('systemctl stop raft-sidecar@orders')
@@ -142,6 +140,7 @@ export async function checkInstallerGoesBack(world: World): Promise<void> {
     await world.settled()
   })
   await world.step('Restore in the safe order', async () => {
+    await n1.sh('raft-sidecar enqueue mails hello')
     const moment = await momentAfterBackup(world)
     const first = firstIndex()
     await followSteps(
@@ -153,6 +152,9 @@ export async function checkInstallerGoesBack(world: World): Promise<void> {
       })),
     )
     await checkRestored(world, moment, first)
+    assert.match(await n1.sh('raft-sidecar resume'), /mails/)
+    await n1.sh(commandIn(section, 'resume'))
+    assert.doesNotMatch(await n1.sh('raft-sidecar resume'), /mails/)
   })
   await world.step('Undo in the safe order', async () => {
     const old = newName()
@@ -163,12 +165,22 @@ export async function checkInstallerGoesBack(world: World): Promise<void> {
     })
     const source = ends.sort((a, b) => b.term - a.term || b.index - a.index)[0]?.machine ?? n1
     assert.notEqual(source, n1)
-    const undo = `--undo ${old} && raft-sidecar-install orders --recover --accept-loss`
+    const undo = commandIn(section, '--recover old-').replace('old-TIME', old)
+    const highest = await fencingToken()
     const steps = safeOrder
       .slice(1)
-      .map(({ place, command }) => ({ place, command: command.replace(/--restore .* old-\w+/, undo) }))
+      .map(({ place, command }) => ({ place, command: command.includes('--restore') ? undo : command }))
     await withoutApplications(world, () => followSteps(world, source, steps))
     await checkUndone(world, mistake)
+    assert.ok((await fencingToken()) > highest)
+  })
+  await world.step('--undo rolls back an interrupted command', async () => {
+    // `reset` leaves this marker when it is killed before it has moved a file.
+    const marker = JSON.stringify({ from: 'replacing-files', to: newName(), areOldFilesOut: false })
+    await n2.sh('systemctl stop raft-sidecar@orders')
+    await n2.write(`/var/lib/private/raft-sidecar/orders/${replacingName}`, marker)
+    assert.match(await n2.sh('raft-sidecar-install orders --undo'), /has the files from before.*Started/s)
+    await world.settled()
   })
 }
 

@@ -37,10 +37,9 @@ export async function checkLostData(world: World): Promise<void> {
   await loseData()
   await untilStatus(n1, /n2 \(it only joins an existing cluster\)/)
   await untilStatus(n2, RegExp(`its machine has backups.*raft-sidecar-install orders --restore ${backups}`, 's'))
-  const dryRun = (options: string) => n2.sh(`raft-sidecar-install orders --restore ${options} --dry-run`)
-  assert.doesNotMatch(await dryRun(''), /the log after it/)
-  await assert.rejects(dryRun('--listener-at 7'), /Nothing was changed/)
-  await n2.sh(`raft-sidecar-install orders --restore ${backups}`)
+  await assert.rejects(n2.sh('raft-sidecar-install orders --restore --listener-at 7 --dry-run'), /Nothing was changed/)
+  // Only the saved log has the last write.
+  await n2.sh('raft-sidecar-install orders --restore')
   assert.equal(await balanceOn(n1), '"high"')
   await assert.rejects(n2.sh('raft-sidecar-install orders --begin-empty'), /has data/)
 
@@ -61,6 +60,46 @@ export async function checkLostData(world: World): Promise<void> {
   assert.equal(await balanceOn(n1), 'none')
   assert.doesNotMatch(await n2.sh(`${backUp} && journalctl --unit raft-sidecar-backup@orders`), /began empty/)
   assert.equal(await n2.sh(`ls ${backups}/old-*`), files)
+  await checkCopiedDirectory(world)
+}
+
+/** The copies lie where the service cannot read them, and a log file is missing. */
+async function checkCopiedDirectory(world: World): Promise<void> {
+  const [n1, n2] = world.machines
+  const restore = (options = '') => n2.sh(`cd && raft-sidecar-install orders --restore copies ${options}`)
+  const isPaused = async () => /mails/.test(await n2.sh('raft-sidecar resume'))
+  const saveBalance = async (balance: string) => {
+    const before = (await n2.sh(`ls ${backups}`)).split('\n')
+    await n2.sh(`raft-sidecar set balance ${balance} && ${saveLog}`)
+    return (await n2.sh(`ls ${backups}`)).split('\n').find((name) => !before.includes(name)) ?? assert.fail(balance)
+  }
+  await n2.sh(`raft-sidecar enqueue mails hello && ${backUp}`)
+  await saveBalance('first')
+  const missing = await saveBalance('second')
+  await saveBalance('third')
+  await n2.sh(`cd && install -d -m 700 copies && cp ${backups}/*.* copies && mv copies/${missing} .`)
+
+  const files = () => n2.sh(`ls ${data}`)
+  const before = await files()
+  let advice = ''
+  await world.unchanged(() =>
+    assert.rejects(restore(), ({ code, stderr }: { readonly code: number; readonly stderr: string }) => {
+      advice = /--until \d+/.exec(stderr)?.[0] ?? assert.fail(stderr)
+      return code === 65
+    }),
+  )
+  assert.equal(await files(), before)
+
+  await n1.sh('raft-sidecar-install orders --hold && raft-sidecar-install orders --rejoin')
+  await restore(advice)
+  await n1.sh('raft-sidecar-install orders --release')
+  assert.deepEqual([await balanceOn(n1), await isPaused()], ['"first"', true])
+
+  await n1.sh('raft-sidecar-install orders --hold && raft-sidecar-install orders --rejoin')
+  await n2.sh(`cd && mv ${missing} copies`)
+  await restore('--no-paused')
+  await n1.sh('raft-sidecar-install orders --release')
+  assert.deepEqual([await balanceOn(n1), await isPaused()], ['"third"', false])
 }
 
 /** The same day with the operator's command. Only n2 has saved the last write. */

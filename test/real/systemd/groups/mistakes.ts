@@ -30,13 +30,18 @@ export async function checkMistakes(world: World): Promise<void> {
   const show = async (service: string, property: string) =>
     await machine.sh(`systemctl show --value --property ${property} raft-sidecar@${service}`)
   const install = (service: string, port: number, apiPort: number) =>
-    `raft-sidecar-install ${service} PEER_SECRET_FILE=/root/peer.secret MEMBERS=${name}=${address}:${port} API_LISTEN=127.0.0.1:${apiPort}`
+    `raft-sidecar-install ${service} PEER_SECRET_FILE=/root/peer.secret API_TOKENS_FILE= MEMBERS=${name}=${address}:${port} API_LISTEN=127.0.0.1:${apiPort}`
+
+  const withoutChoice = install('first', 5000, 5001).replace(' API_TOKENS_FILE=', '')
+  await refuses(withoutChoice, /Cannot set up raft-sidecar@first without tokens.*raft-sidecar token root operator/)
+  await machine.sh('test ! -e /etc/raft-sidecar && test ! -e /etc/systemd/system/raft-sidecar@.service')
 
   // This leaves the directories behind as the unit of release 0.6 does, which cannot start with systemd 247.
   const directories = '-p StateDirectory=raft-sidecar/first -p RuntimeDirectory=raft-sidecar/first'
   await machine.sh(`systemd-run --quiet --wait -p DynamicUser=yes -p UMask=0077 ${directories} true`)
   await refuses(`: >empty && ${install('first', 5000, 5001)} PEER_SECRET_FILE=empty`, /PEER_SECRET: the file is empty/)
   await refuses(`${install('first', 5000, 5001)} DATA_DIR=/data`, /cannot write to DATA_DIR=\/data/)
+  await refuses(withoutChoice, /Cannot set up raft-sidecar@first without tokens/)
   await machine.sh('cp -r /usr/lib/raft-sidecar /root/copy')
   await refuses('/root/copy/scripts/install.sh first', /Services cannot run \/root\/copy/)
   await machine.sh(`${install('first', 5000, 5001)} && raft-sidecar status --instance first --wait`)

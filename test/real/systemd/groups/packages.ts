@@ -42,7 +42,9 @@ export async function checkArchive(world: World): Promise<void> {
   for (const command of ['raft-sidecar secret', 'raft-sidecar-install orders MEMBERS=host-1=host-1:4000'])
     await assert.rejects(n1.sh(command), { stderr: /^.* without libatomic\.so\.1\. Install the package .*\n$/ })
   await n1.sh(`test ! -e /etc/raft-sidecar && ${installLibatomic}`)
-  await n1.sh('raft-sidecar secret | raft-sidecar-install orders PEER_SECRET_FILE=- MEMBERS=host-1=host-1:4000')
+  await n1.sh(
+    'raft-sidecar secret | raft-sidecar-install orders PEER_SECRET_FILE=- API_TOKEN_FILE= MEMBERS=host-1=host-1:4000',
+  )
   await n1.sh('raft-sidecar status --wait && raft-sidecar set greeting hello')
 
   await n1.sh('raft-sidecar-install orders MAX_STORE_BYTES=3GiB')
