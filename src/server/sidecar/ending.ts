@@ -18,6 +18,8 @@ export class ProcessEnding {
   /** The node's logger. Null until the settings are read. */
   logger: Logger | null = null
   answerClients = async () => {}
+  /** Saves the files that exist only while this process holds them open. It blocks, so the node stays silent. */
+  putFilesBack = () => {}
 
   constructor() {
     // No code has handled these errors, so the node's state can no longer be trusted.
@@ -67,6 +69,7 @@ export class ProcessEnding {
   /** Logs why the process ends, and exits with that line's exit code even if logging fails. */
   #exit({ fields, message }: LastLine): never {
     try {
+      this.putFilesBack()
       const logger = this.#loggerOrDefault()
       // LOG_LEVEL=silent must not hide why the node is gone.
       logger.level = 'fatal'

@@ -64,10 +64,11 @@ async function openGuarded(disk: MemoryDisk, options = {}, openFileLimit = 1024)
     },
     directory,
     after: (delayMs, run) => timers[delayMs].after(delayMs, run),
-    isOwner: async () => seen.isOwner,
+    isOwner: () => seen.isOwner,
     openFileLimit: () => openFileLimit,
     onPutBack: (path) => seen.putBack.push(path),
     onLost: (path) => seen.lost.push(path),
+    onLostAtExit: (path) => seen.lost.push(path),
   })
   const opened = await open(guard.disk, { guard, ...options })
   async function pass(ms: keyof typeof timers) {
@@ -497,4 +498,20 @@ test('a save that waits for a copy does not complete when the storage closes wit
   const saved = save(entries(13, 13, 1))
   await storage.close()
   assert.equal(await isPending(saved), true)
+})
+
+test('before an exit, deleted and replaced files come back at once, but not a shortened one', async () => {
+  const { disk, paths, guard, seen } = await filled()
+  const before = disk.files()
+  disk.shorten(paths.oldSegment, 10)
+  for (const path of [paths.oldSegment, paths.openSegment, paths.snapshot]) disk.take(path)
+  disk.put(paths.metafile, Buffer.alloc(0))
+  seen.isOwner = false
+  guard.putBackBeforeExit()
+  assert.deepEqual(seen.putBack, [])
+  seen.isOwner = true
+  guard.putBackBeforeExit()
+  before.delete(paths.oldSegment)
+  assert.deepEqual(disk.files(), before)
+  assert.deepEqual(seen.putBack.toSorted(), [paths.openSegment, paths.snapshot, paths.metafile].sort())
 })

@@ -20,5 +20,12 @@ export const lostFileBugs: readonly PlantedBug[] = [
     directed: 'test/alone/storage/file-guard.test.ts: a segment that the log has written to and left',
   },
   bug('lost file: not put back at an orderly stop', 'server/storage/storage.ts', 'await guard.checkAll()', ''),
+  bug('lost file: not put back before an exit', guard, 'isOwner() && entry.file?.putBackNow(entry.path)', 'false'),
+  bug(
+    'lost file: an error of the reserve ends the node',
+    'server/storage/disk/space.ts',
+    'error === cancellation || isDiskFull(error)',
+    'true',
+  ),
   bug('lost file: only written files are checked', guard, "this.#repeat('all', checkAllMs, () => this.checkAll())", ''),
 ].map((each) => ({ ...each, needsLostFiles: true }))

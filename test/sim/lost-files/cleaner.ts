@@ -1,7 +1,7 @@
 // A script that deletes and replaces the files of running nodes, among all other faults. On a healthy disk, each file
 // must be back in the promised time.
 
-import { copyEnding } from '../../../src/server/storage/guard/guarded-file.ts'
+import { copyEnding } from '../../../src/server/storage/disk/disk.ts'
 import type { Member } from '../member.ts'
 import { fleetSeedStep, type Profile } from '../profile.ts'
 import type { Site } from '../site.ts'
@@ -51,6 +51,8 @@ export class Cleaner {
   start(): void {
     this.#schedule()
     this.#watch()
+    for (const member of this.#site.members)
+      member.disk.onCreate = (path) => path.endsWith('/reserve.tmp') && this.#strikeAllSoon(member)
   }
 
   /** Waits until every file is back. */
@@ -72,11 +74,20 @@ export class Cleaner {
     })
   }
 
+  /** A node writes its reserve in its first moments, and after a full disk. Other strikes rarely hit that short time. */
+  #strikeAllSoon(member: Member): void {
+    const { world, profile } = this.#site
+    if (this.#random.chance(0.5)) return
+    world.after(world.nature, this.#random.exponential(profile.syncMs), () => {
+      if (!this.#site.isHealed) this.#strike(member, /./, false)
+    })
+  }
+
   #strike(member: Member, pattern: RegExp, isOne: boolean): void {
     const { id, disk } = member
     if (member.node === null || member.isStopping) return
     const all = [...disk.files.keys()].filter(
-      (path) => isNeeded(path) || /(segment|snapshot|metafile)\..*tmp$/.test(path),
+      (path) => isNeeded(path) || /(segment|snapshot|metafile)\..*tmp$|\/reserve/.test(path),
     )
     const segments = all.filter((path) => path.endsWith('.segment')).sort()
     const spared = segments.slice(0, -maxSegments)
@@ -85,6 +96,7 @@ export class Cleaner {
       const kind = path.endsWith(copyEnding) ? 'deleted' : this.#random.pick(['deleted', 'replaced'] as const)
       this.#site.world.tell(id, `disk  another program has ${kind.toUpperCase()} ${path}`)
       disk.accidents.strike(path, { kind })
+      if (kind === 'deleted' && path.endsWith('/reserve.tmp')) this.#site.world.reached('unfinished reserve deleted')
     }
     if (this.#random.chance(0.15)) this.#cutPowerAfterCopy(member)
   }

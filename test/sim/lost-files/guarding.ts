@@ -10,18 +10,20 @@ export function guardSpeed({ pace }: World): number {
   return pace === 1 ? 25 : 1
 }
 
-export function guardOf(world: World, { id, disk, clock }: Member, owner: Owner): FileGuard {
+export function guardOf(world: World, member: Member, owner: Owner): FileGuard {
+  const { id, disk, clock } = member
   const { after } = clock.of(owner)
   const alarm = (message: string) => world.violated('no alarm about a file is false', `${id} ${message}`)
   const guard: FileGuard = new FileGuard({
     disk: disk.of(owner),
     directory: `/${id}`,
     after: (delayMs, run) => after(delayMs / guardSpeed(world), run),
-    isOwner: async () => true,
+    isOwner: () => true,
     onPutBack(path) {
       world.tell(id, `has put ${path} back`)
       if (!disk.accidents.explain(path)) alarm(`puts ${path} back, which no program has taken`)
       const kind = (['segment', 'snapshot', 'metafile'] as const).find((ending) => path.endsWith(ending))
+      if (member.storage?.isFull) world.reached('file put back on a full disk')
       world.reached(`${kind ?? 'side file'} put back`)
     },
     onLost(path, why) {
@@ -29,6 +31,7 @@ export function guardOf(world: World, { id, disk, clock }: Member, owner: Owner)
       if (guard.isDestroyed(path) || !/ENOSPC|EIO/.test(why)) alarm(`has lost ${path}: ${why}`)
       world.reached('copy of a file failed')
     },
+    onLostAtExit: (path, why) => alarm(`has lost ${path} at its exit: ${why}`),
   })
   return guard
 }

@@ -218,6 +218,9 @@ export const lostFileSituations = [
   'side file put back',
   'copy of a file failed',
   'power cut just after a copy',
+  'file put back on a full disk',
+  'file put back before an exit',
+  'unfinished reserve deleted',
 ] as const
 
 export const situations = [

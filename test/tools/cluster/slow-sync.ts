@@ -24,8 +24,17 @@ export class SlowSync {
   }
 
   /** Resolves when every new sync takes `delayMs` longer. */
-  static async of(pid: number, delayMs: number): Promise<SlowSync> {
-    const inject = `--inject=fdatasync:delay_exit=${delayMs}ms`
+  static of(pid: number, delayMs: number): Promise<SlowSync> {
+    return SlowSync.#attach(pid, `delay_exit=${delayMs}ms`)
+  }
+
+  /** Resolves when every new fdatasync fails instead. */
+  static failing(pid: number): Promise<SlowSync> {
+    return SlowSync.#attach(pid, 'error=EIO')
+  }
+
+  static async #attach(pid: number, fault: string): Promise<SlowSync> {
+    const inject = `--inject=fdatasync:${fault}`
     const options = ['--output=/dev/null', '--follow-forks', '--trace=fdatasync', inject, `--attach=${pid}`]
     const strace = spawn('strace', options, { stdio: ['ignore', 'ignore', 'pipe'] })
     await new Promise<void>((resolve, reject) => {

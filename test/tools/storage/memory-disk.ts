@@ -338,6 +338,16 @@ class MountedFile implements WatchedFile {
     return { sizeBytes: this.#inode.cache.size, hasName }
   }
 
+  putBackNow(path: string, minBytes: number): boolean {
+    const [directory, name] = split(path)
+    const { cache } = this.#inode
+    if (cache.size < minBytes || this.#machine.directory(directory).live.get(name) === this.#inode) return false
+    const bytes = Buffer.alloc(cache.size)
+    cache.read(bytes, 0)
+    this.#machine.put(path, bytes)
+    return true
+  }
+
   async read(into: Uint8Array, position: number): Promise<number> {
     await this.#wait('read', position, into.length)
     return this.#inode.cache.read(into, position)

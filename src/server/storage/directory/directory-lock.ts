@@ -34,6 +34,9 @@ const oldMs = 60_000
 /** File systems that may answer `stat` from a cache, by their types in statfs(2). */
 const cachingTypes = { nfs: 0x6969, fuse: 0x65735546, cifs: 0xff534d42, smb2: 0xfe534d42 }
 
+/** The text of each owner's file that this process has written. */
+let ownDescription = ''
+
 /**
  * Creates the directory if it is missing. Resolves with a function that releases it. Rejects with FatalError
  * `temporaryFailure` when another live process holds it. `onCompromised` is called when the lock was taken away or
@@ -120,13 +123,13 @@ export async function holderOf(directory: string): Promise<number | null> {
 }
 
 /** Whether the lock of this process still exists, and no other process has claimed the directory since. Only reads. */
-export async function isStillOwner(directory: string): Promise<boolean> {
+export function isStillOwner(directory: string): boolean {
   if (!fs.existsSync(lockPathIn(directory))) return false
-  const highest = (await ownerNumbers(directory)).at(-1)
+  const highest = numbersOf(fs.readdirSync(directory)).at(-1)
   // A script that deletes files may have deleted the owner's file too.
   if (highest === undefined) return true
-  const text = await readFile(join(directory, `owner-${highest}`), 'utf8')
-  return text === '' || text === JSON.stringify(await describeSelf())
+  const text = fs.readFileSync(join(directory, `owner-${highest}`), 'utf8')
+  return text === '' || text === ownDescription
 }
 
 interface Claim {
@@ -136,9 +139,10 @@ interface Claim {
 
 async function claimOwnership(directory: string): Promise<Claim> {
   const owner = await describeSelf()
+  ownDescription = JSON.stringify(owner)
   const prepared = join(directory, `owner-${randomUUID()}.tmp`)
   try {
-    await writeFile(prepared, JSON.stringify(owner))
+    await writeFile(prepared, ownDescription)
     while (true) {
       const highest = (await ownerNumbers(directory)).at(-1) ?? 0
       await refuseIfAlive(directory, highest)
@@ -276,7 +280,11 @@ async function startTime(pid: number): Promise<string | null> {
 }
 
 async function ownerNumbers(directory: string): Promise<number[]> {
-  const numbers = (await readdir(directory)).map((name) => Number(ownerPattern.exec(name)?.[1] ?? 0))
+  return numbersOf(await readdir(directory))
+}
+
+function numbersOf(names: readonly string[]): number[] {
+  const numbers = names.map((name) => Number(ownerPattern.exec(name)?.[1] ?? 0))
   return numbers.filter((number) => number > 0).sort((a, b) => a - b)
 }
 

@@ -54,6 +54,11 @@ export interface WatchedDisk extends Disk {
 export interface WatchedFile extends DiskFile {
   /** The size of this open file, and whether `path` leads to it. */
   inspect(path: string): Promise<{ readonly sizeBytes: number; readonly hasName: boolean }>
+  /**
+   * Copies this file durably to `path` before it returns, if `path` no longer leads to it. Returns whether it did so. A
+   * file with less than `minBytes` was shortened, and is not copied.
+   */
+  putBackNow(path: string, minBytes: number): boolean
 }
 
 /** A disk that the code can only read. */
@@ -105,6 +110,9 @@ export function readWhole(disk: ReadOnlyDisk, path: string, reuse: Buffer | null
  * files that a crash left.
  */
 export const temporaryEnding = '.tmp'
+
+/** Ending of the incomplete copy of a file that is being put back. */
+export const copyEnding = `.copy${temporaryEnding}`
 
 /** Creates a file that appears under its name complete or not at all, even after a crash. */
 export async function createDurably(

@@ -107,9 +107,10 @@ export class Space {
     const { disk, directory, reserveBytes, besideBytes } = options
     const names = await disk.list(directory)
     const unfinished = reserveName + temporaryEnding
-    if (names.includes(unfinished)) await disk.remove(`${directory}/${unfinished}`)
+    if (names.includes(unfinished)) await disk.remove(`${directory}/${unfinished}`).catch(() => {})
     const exists = names.includes(reserveName)
-    const isWhole = exists && reserveBytes > 0 && (await fileSize(disk, `${directory}/${reserveName}`)) === reserveBytes
+    const sizeBytes = exists ? await fileSize(disk, `${directory}/${reserveName}`).catch(() => null) : null
+    const isWhole = reserveBytes > 0 && sizeBytes === reserveBytes
     if (exists && !isWhole) await removeReserve(options)
     const missingBytes = isWhole ? 0 : reserveBytes
     const space = new Space(options, missingBytes)
@@ -460,8 +461,8 @@ function incompressible(sizeBytes: number): Buffer {
 }
 
 async function removeReserve({ disk, directory }: SpaceOptions): Promise<void> {
-  // The reserve file may be missing, because another process that needed the space may have deleted it.
-  await disk.remove(`${directory}/${reserveName}`).catch(unlessMissing)
+  // The file holds no data, so no error of it ends the node. Another program may have deleted it, for example.
+  await disk.remove(`${directory}/${reserveName}`).catch(() => {})
   // The file system may use the space again only when the removal is durable.
   await disk.syncDirectory(directory)
 }

@@ -49,11 +49,13 @@ export interface GuardOptions {
   readonly directory: string
   readonly after: (delayMs: number, run: () => void) => () => void
   /** Whether this process still has the lock of the directory. Otherwise the files there belong to another process. */
-  readonly isOwner: () => Promise<boolean>
+  readonly isOwner: () => boolean
   /** The number of files that this process may have open. Default: no limit. */
   readonly openFileLimit?: () => number
   readonly onPutBack: (path: string) => void
   readonly onLost: (path: string, why: string) => void
+  /** Just before an exit, this file could not be checked or copied. */
+  readonly onLostAtExit: (path: string, why: string) => void
 }
 
 interface Entry {
@@ -62,6 +64,8 @@ interface Entry {
   file: GuardedFile | null
   sizeBytes: number
   loss: LostFile['cause'] | null
+  /** The node itself is moving this file away, so a missing name is not an accident. */
+  isLeaving?: true
   /** The latest operation on this file. The next one waits for it. */
   turn: Promise<unknown>
   /** The check that has not begun yet. */
@@ -158,6 +162,22 @@ export class FileGuard implements FileAccidents {
     throw error
   }
 
+  /**
+   * Puts all deleted files back before it returns, because they end with the process. Call it just before an exit for
+   * a fatal error. Never throws.
+   */
+  putBackBeforeExit(): void {
+    const { isOwner, onPutBack, onLostAtExit } = this.#options
+    for (const entry of this.#entries.values()) {
+      if (!this.#isGuarded(entry) || entry.isLeaving || entry.loss === 'destroyed') continue
+      try {
+        if (isOwner() && entry.file?.putBackNow(entry.path)) onPutBack(entry.path)
+      } catch (error) {
+        onLostAtExit(entry.path, messageOf(error))
+      }
+    }
+  }
+
   /** Ends the checks, and closes the files. */
   async close(): Promise<void> {
     this.#state = 'closed'
@@ -202,7 +222,8 @@ export class FileGuard implements FileAccidents {
       if (!isNeeded(this.#nameOf(to))) {
         // A compacted segment stays for `restore --until`, so the name must have the right content.
         await this.#repair(entry)
-        await disk.rename(from, to)
+        entry.isLeaving = true
+        await disk.rename(from, to).finally(() => delete entry.isLeaving)
         return await this.#forget(entry)
       }
       const replaced = this.#entries.get(to)
@@ -329,7 +350,7 @@ export class FileGuard implements FileAccidents {
     this.#copies += holdsSyncs
     try {
       for (let attempt = 1, isBack = false; !isBack; attempt++) {
-        if (!(await isOwner())) throw new Error('This process no longer has the lock of the directory')
+        if (!isOwner()) throw new Error('This process no longer has the lock of the directory')
         isBack = await file.putBack(disk, directory, entry.path).then(
           () => true,
           (error: unknown) => (hasCode(error, 'ENOENT') && attempt < maxCopyAttempts ? false : Promise.reject(error)),

@@ -2,10 +2,7 @@
 // this one descriptor. Invariant: a copy gets the name only when it has every write whose sync has completed.
 
 import { SteadyWriter } from '../../base/large-files.ts'
-import type { DiskFile, WatchedDisk, WatchedFile } from '../disk/disk.ts'
-
-/** Ending of the incomplete copy of a file. */
-export const copyEnding = '.copy.tmp'
+import { copyEnding, type DiskFile, type WatchedDisk, type WatchedFile } from '../disk/disk.ts'
 
 const chunkBytes = 1024 * 1024
 /** Every guarded file begins with a mark of this size, which never changes. */
@@ -109,6 +106,11 @@ export class GuardedFile {
     this.#descriptor = new Descriptor(copy)
     // The copy has everything, so an error of the old file no longer matters.
     await old.leave().catch(() => {})
+  }
+
+  /** Copies the content to `path` if the file has lost that name. The process must exit afterwards. */
+  putBackNow(path: string): boolean {
+    return this.#descriptor.file.putBackNow(path, this.#sizeBytes)
   }
 
   /** Opens the file for reading. The reader can finish after the file has been removed. */

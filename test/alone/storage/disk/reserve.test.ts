@@ -328,3 +328,21 @@ test('an error of the directory while the reserve is being created is reported',
     await space.close()
   }
 })
+
+test('a reserve that cannot be read or removed stops neither a start nor a running node', async () => {
+  const machine = new MemoryDisk()
+  machine.put(path, Buffer.alloc(1))
+  machine.put(`${path}.tmp`, Buffer.alloc(1))
+  let errors = 0
+  machine.before = (operation) => {
+    if (!['remove', 'size'].includes(operation.kind)) return
+    errors++
+    throw systemError('EIO', 'broken', operation.path)
+  }
+  const { space, failures, time } = await openSpace(machine, { reserveBytes: 2 })
+  await fireTimersUntil(time, () => machine.files().get(path)?.length === 2)
+  await rest(time)
+  await space.noRoomFor(1)
+  assert.deepEqual([failures, errors], [[], 4])
+  await space.close()
+})

@@ -101,7 +101,8 @@ describe('a command that applications reject', () => {
     const { exitCode, error } = await command(n2.sidecar, 'skip', String(index), '--timeout', '30s')
     assert.equal(exitCode, 1, error)
     assert.match(error, /the application of n1 has applied it\. That also counts if the application has lost its state/)
-    await n2.client.skip(index, { force: true, timeoutMs: 30_000 })
+    const { repair } = await n2.client.skip(index, { force: true, timeoutMs: 30_000 })
+    assert.match(repair ?? '', /has lost its state since then needs no restart/)
     await n1.client.propose('after the forced skip')
     await assertWhole(cluster)
   })
@@ -121,7 +122,7 @@ describe('a command that applications reject', () => {
     assert.deepEqual(skipped.applications, { n1: 'applied', n2: 'applied', n3: 'rejected' })
     assert.match(
       skipped.repair ?? '',
-      /^The application of n1, n2 has applied command \d+\. Restart it with empty state/,
+      /^The application of n1, n2 has applied command \d+\. .* Restart any other with empty state/,
     )
     for (const { application } of [n1, n2]) application.forget()
     for (const { id, application } of cluster.nodes) {

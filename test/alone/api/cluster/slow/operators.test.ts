@@ -86,7 +86,7 @@ test('a command is skipped by its index, and the answer lists the applications',
   assert.deepEqual(forced.json.applications, { n1: 'rejected', n2: 'applied' })
   assert.match(
     String(forced.json.repair),
-    /^The application of n2 has applied command 41\. Restart it with empty state/,
+    /^The application of n2 has applied command 41\. .* needs no restart\. Restart any other with empty state/,
   )
   assert.deepEqual(asked, [
     [41, false],

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { newestVersion } from '../../../../../src/common/cluster-version.ts'
+import { nodeDisk } from '../../../../../src/server/storage/disk/node-disk.ts'
 import { runAt } from '../../../../tools/cli/command-line.ts'
 import { encodeSnapshot, snapshotMetadata } from '../../../../tools/storage/storage-kit.ts'
 
@@ -52,4 +53,16 @@ test('`verify --state` writes a private file, and overwrites none', async (t) =>
   assert.match((await save(head, 'second')).stderr, /the file exists/)
   assert.equal(await readFile(state, 'utf8'), 'first')
   assert.equal((await stat(state)).mode & 0o777, 0o600)
+})
+
+test('`verify` exits with 74 if another program deletes the backup meanwhile', async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-verify-'))
+  t.after(() => rm(directory, { recursive: true }))
+  const file = join(directory, 'backup')
+  await writeFile(file, backupOf(5))
+  const { open } = nodeDisk
+  t.mock.method(nodeDisk, 'open', (path: string) => open(path, 'read').finally(() => rm(file, { force: true })))
+  const { exitCode, stderr } = await runAt('', ['verify', file])
+  assert.match(stderr, /Cannot use .*backup: ENOENT: no such file/)
+  assert.equal(exitCode, 74)
 })

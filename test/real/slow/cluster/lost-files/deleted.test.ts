@@ -6,7 +6,9 @@ import { statSync } from 'node:fs'
 import { test } from 'node:test'
 import type { SidecarProcess } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
+import { exitCodes } from '../../../../../src/server/base/errors.ts'
 import { runAt } from '../../../../tools/cli/command-line.ts'
+import { SlowSync, whyNoSlowSync } from '../../../../tools/cluster/slow-sync.ts'
 import { accidents, filesOf, neededFiles, otherFiles, reported, Scene } from './scene.ts'
 
 /** Hits all files, and returns those that must come back. */
@@ -52,5 +54,29 @@ test('a restart finds every write and command after all kinds of file were taken
     await cluster.serve()
     await scene.assertKeys()
   }
+  await scene.assertCommands()
+})
+
+test('a node that exits for an error of its disk first puts its deleted files back', {
+  skip: whyNoSlowSync(),
+}, async (t) => {
+  const scene = await Scene.start(t, 1)
+  const { cluster } = scene
+  const node = cluster.get('n1')
+  await scene.fill()
+  const exit = cluster.exit('n1')
+  // The regular copies need fdatasync too, so only the copy before the exit can succeed.
+  const failing = await SlowSync.failing(node.child?.pid as number)
+  t.after(() => failing.end())
+  cluster.signal('n1', 'SIGSTOP')
+  const paths = strike(node, 'deleted')
+  const writing = scene.write(node)
+  cluster.signal('n1', 'SIGCONT')
+  assert.equal(await exit, exitCodes.ioError)
+  assert.equal(await writing, false)
+  assert.deepEqual(neededFiles(node), paths)
+  cluster.start('n1')
+  await cluster.serve()
+  await scene.assertKeys()
   await scene.assertCommands()
 })
