@@ -70,7 +70,7 @@ export async function adoptWithTokens(world: World): Promise<void> {
 }
 
 export async function adoptWithoutTokens(world: World): Promise<void> {
-  const [n1] = world.machines
+  const [n1, , n3] = world.machines
   await installPrevious(world, () => installWithoutTokens(world, 'name'))
   await world.smoothStep('Adopt and upgrade', async () => {
     for (const machine of world.members) world.entryOf(machine).address = `${machine.name}:4000`
@@ -78,6 +78,13 @@ export async function adoptWithoutTokens(world: World): Promise<void> {
     world.file.backupLog = 'never'
     await upgrade(world, await configurationOf(world))
     await checkOpen(n1)
+  })
+  await world.step('A new machine joins without tokens', async () => {
+    await world.replace(n3)
+    await world.follow('Replace a machine')
+    await world.startApplications()
+    await world.settled()
+    await checkOpen(n3)
   })
   await world.smoothStep('Turn tokens on', async () => {
     world.file.tokens = {}
