@@ -7,6 +7,7 @@ import { carriesSecrets, withKeepWords } from './kept-secrets.ts'
 import type { Sightings } from './observe/report.ts'
 import {
   type CommandPlan,
+  type DataSource,
   type PlannedLoss,
   PlanRefusal,
   type PlanStep,
@@ -15,12 +16,13 @@ import {
   type SourceTrials,
   type TrialOutcome,
 } from './plan/plan.ts'
+import { describeSudoLogs } from './sudo-log.ts'
 
 export interface MachineAccess {
   observe(): Promise<Sightings>
   tryOut(trial: SourceTrial): Promise<TrialOutcome>
-  /** A warning for each of these machines whose sudo may log the secrets that travel. */
-  sudoWarnings(ids: readonly string[]): Promise<readonly string[]>
+  /** Names those of these machines whose sudo may log what travels, with the line for sudoers. */
+  sudoLogs(ids: readonly string[]): Promise<readonly string[]>
   /** The machines that `fetchSecrets` would ask. */
   sourcesOf(value: unknown, receivers: readonly string[]): readonly string[]
   /** Fetches the secrets for which `value` has only placeholders, from the `receivers` if they have them. */
@@ -34,6 +36,7 @@ export interface Convergence {
   plan(seen: Sightings, known: { readonly trials: SourceTrials; readonly isRepeat: boolean }): CommandPlan | SourceTrial
   /** Null for a dry run. */
   readonly agrees: (() => Promise<boolean>) | null
+  readonly allowsSudoLog: boolean
   say(line: string): void
   /** Waits about a second. */
   pause(): Promise<void>
@@ -49,12 +52,11 @@ export async function converge(options: Convergence): Promise<Sightings> {
   const { machines, agrees, say } = options
   const trials: SourceTrials[number][] = []
   const shown = new Set<string>()
-  const askedSudo = new Set<string>()
   let isRepeat = false
   let count = 0
   let agreed: PlannedLoss | undefined
   for (let plans = 0; plans < maxPlans; plans++) {
-    const { seen, plan } = await observeAndPlan(options, trials, isRepeat)
+    const { seen, plan } = await observeAndPlan(options, { trials, isRepeat, count })
     const steps = plan.stages.flat()
     // Waiting and backups harm nothing, so they need no second consent.
     const isNews = (step: PlanStep) => !shown.has(linesOf(step)) && !['wait', 'back-up'].includes(step.action.type)
@@ -72,18 +74,19 @@ export async function converge(options: Convergence): Promise<Sightings> {
     agreed = loss
     for (const line of [...steps.map(linesOf), ...plan.notes]) shown.add(line)
     const receivers = steps.filter(({ action }) => carriesSecrets(action)).map(({ on }) => on)
-    const exposed = [...receivers, ...machines.sourcesOf(actionsOf(steps), receivers)].filter(
-      (id) => !askedSudo.has(id),
+    // The forecast counts too, so that the refusal comes before the first step.
+    const sources = machines.sourcesOf(actionsOf(steps), receivers)
+    const restorers = steps.flatMap(({ on, action }) =>
+      action.type === 'begin' ? backupReceiver(on, action.source) : [],
     )
-    const warnings = await machines.sudoWarnings(exposed)
-    for (const id of exposed) askedSudo.add(id)
-    for (const warning of warnings) say(warning)
+    const refusal = await whyNotThrough([...receivers, ...sources, ...restorers], options)
+    if (refusal !== null && agrees === null) say(`Without --dry-run, the command would refuse:\n${refusal}`)
+    else if (refusal !== null) refusePlan(`${refusal}\n${outcomeAfter(count)}`)
     if (steps.length === 0 || agrees === null) {
       say(steps.length > 0 ? 'This was a dry run, so nothing was changed.' : count > 0 ? 'Done.' : 'Nothing to do.')
       return seen
     }
-    if ((asks || warnings.length > 0) && !(await agrees()))
-      refusePlan(count === 0 ? 'Nothing was changed.' : 'The work is unfinished. Run `raft-sidecar cluster status`.')
+    if (asks && !(await agrees())) refusePlan(outcomeAfter(count))
     const stages = plan.stages.slice(0, plan.certainStages)
     // An early step may replace a secret that a later one needs.
     await machines.fetchSecrets(actionsOf(stages.flat()), receivers)
@@ -96,16 +99,34 @@ export async function converge(options: Convergence): Promise<Sightings> {
   return refusePlan('The machines keep differing from the file. Run `raft-sidecar cluster status` to see why.')
 }
 
+function outcomeAfter(steps: number): string {
+  return steps === 0 ? 'Nothing was changed.' : 'The work is unfinished. Run `raft-sidecar cluster status`.'
+}
+
+/** Returns null if secrets and backups may travel through the root shells of these machines. */
+async function whyNotThrough(ids: readonly string[], { machines, allowsSudoLog }: Convergence): Promise<string | null> {
+  const findings = allowsSudoLog ? [] : await machines.sudoLogs(ids)
+  return findings.length > 0 ? describeSudoLogs(findings) : null
+}
+
+/** The machine that is sent the files of `--backup`, if any. */
+function backupReceiver(on: string | null, source: DataSource): readonly string[] {
+  return on !== null && source.kind === 'restore' && source.backup !== null ? [on] : []
+}
+
+/** `count` is the number of steps that have run. */
 async function observeAndPlan(
-  { machines, plan, say, pause }: Convergence,
-  trials: SourceTrials[number][],
-  isRepeat: boolean,
+  options: Convergence,
+  { trials, isRepeat, count }: { trials: SourceTrials[number][]; isRepeat: boolean; count: number },
 ) {
+  const { machines, plan, say, pause } = options
   let seen = await machines.observe()
   for (let looks = 1; ;) {
     try {
       const planned = plan(seen, { trials, isRepeat })
       if ('stages' in planned) return { seen, plan: withoutHeldSecrets(planned, seen) }
+      const refusal = await whyNotThrough(backupReceiver(planned.on, planned.source), options)
+      if (refusal !== null) refusePlan(`${refusal}\n${outcomeAfter(count)}`)
       say(planned.on ? `Checking what ${planned.on} can ${planned.source.kind}.` : 'Checking the files of --backup.')
       trials.push({ ...planned, outcome: await machines.tryOut(planned) })
     } catch (error) {

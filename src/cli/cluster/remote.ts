@@ -17,7 +17,7 @@ import { jumpHostOf } from './questions.ts'
 import type { ClusterOutline } from './read-file.ts'
 import { debHome, installedDebScript } from './service.ts'
 import { LoginError, SshSession, shellWord } from './ssh.ts'
-import { sudoQuestion, sudoWarning } from './sudo-log.ts'
+import { sudoFinding, sudoQuestion } from './sudo-log.ts'
 
 export interface RemoteOptions {
   readonly outline: ClusterOutline
@@ -118,15 +118,15 @@ export class RemoteMachines implements MachineAccess {
     return new Map(await Promise.all([...this.#links.keys()].map(async (id) => [id, await look(id)] as const)))
   }
 
-  async sudoWarnings(ids: readonly string[]): Promise<readonly string[]> {
+  async sudoLogs(ids: readonly string[]): Promise<readonly string[]> {
     const byText = new Map<string, string[]>()
     for (const [id, link] of this.#links) {
       if (!ids.includes(id)) continue
       // No secret travels through a connection that has ended.
-      const text = link instanceof LoginError ? null : sudoWarning(await link.session.run(sudoQuestion).catch(() => ''))
+      const text = link instanceof LoginError ? null : sudoFinding(await link.session.run(sudoQuestion).catch(() => ''))
       if (text !== null) byText.set(text, [...(byText.get(text) ?? []), id])
     }
-    return [...byText].map(([text, warned]) => `Warning for ${warned.sort().join(', ')}: ${text}`)
+    return [...byText].map(([text, logged]) => `${logged.sort().join(', ')}: ${text}`)
   }
 
   sourcesOf(value: unknown, receivers: readonly string[] = []): readonly string[] {

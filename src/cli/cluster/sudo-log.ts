@@ -1,12 +1,22 @@
-// Finds out whether sudo logs the input or the output of the root shell, and with it every secret that travels.
+// Finds out whether sudo logs the input or the output of the root shell, and with it every secret and backup that
+// travels.
 
 type Match = 'yes' | 'no' | 'maybe'
 
 /** Prints the user and what sudo says about it. Prints nothing for a login as root, which needs no sudo. */
 export const sudoQuestion = `[ -z "$SUDO_USER" ] || { printf '%s\\n' "$SUDO_USER"; sudo -n -l -U "$SUDO_USER" || true; }`
 
+/** Says why the command refuses, and what to do. Each finding names its machines. */
+export function describeSudoLogs(findings: readonly string[]): string {
+  return [
+    "Cannot send or fetch a secret or a backup, because it could end up in sudo's log.",
+    ...findings,
+    'To go on anyway, add --allow-sudo-log.',
+  ].join('\n')
+}
+
 /** Returns null only if the answer to `sudoQuestion` shows that nothing is logged. */
-export function sudoWarning(answer: string): string | null {
+export function sudoFinding(answer: string): string | null {
   if (answer === '') return null
   const [name = '', ...lines] = answer.replace(/"(?:\\.|[^"\\\n])*"|\\,/g, '').split(/\n| {4}(?=Defaults[>!])/)
   const user = /^[a-z_][\w.-]*$/.test(name) ? name : `"${name}"`
@@ -27,8 +37,8 @@ export function sudoWarning(answer: string): string | null {
   const isUnderstood = lines.some((line) => /^User .* may run the following commands/.test(line))
   if (isUnderstood && states.every((state) => state === 'no')) return null
   const finding = states.includes('yes')
-    ? `sudo LOGS the input or output of ${name}, so its log gets the secrets that travel.`
-    : `Cannot find out whether sudo logs the input or output of ${name}. If it does, its log gets the secrets that travel.`
+    ? `sudo LOGS the input or output of ${name}.`
+    : `Cannot find out whether sudo logs the input or output of ${name}.`
   const line = needsRule
     ? `${user} ALL=(root) NOPASSWD: NOLOG_INPUT: NOLOG_OUTPUT: /usr/bin/bash, /bin/bash`
     : `Defaults:${user} !log_input, !log_output`

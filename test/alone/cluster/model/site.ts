@@ -63,6 +63,8 @@ export class Site {
   mistake: Mistake = {}
   /** Hides the secrets of reports as the real command does, which is too slow for every test. */
   wire: Wire | null = null
+  /** The machines whose sudo logs input and output. */
+  logged: readonly string[] = []
 
   add(count = 1): void {
     const { machines } = this.draft
@@ -111,7 +113,7 @@ export class Site {
     }
     const line = this.wire?.open([this.draft.read(), command.supplied ?? null], () => this.#observe(command))
     const machines: MachineAccess = {
-      sudoWarnings: async (ids) => (this.wire?.warns ? [...new Set(ids)].map((id) => `sudo LOGS on ${id}`) : []),
+      sudoLogs: async (ids) => this.logged.filter((id) => ids.includes(id)).map((id) => `sudo LOGS on ${id}`),
       sourcesOf: (value, receivers) => line?.sourcesOf(value, receivers) ?? [],
       fetchSecrets: async (value, receivers) => line?.fetch(value, receivers),
       observe: async () => {
@@ -122,6 +124,7 @@ export class Site {
       tryOut: async ({ on, source }) => {
         if (on === null) return chooseHere(world, source as RestoreSource)
         assert(!command.dryRun || !command.backup, 'a dry run sends a backup')
+        assert(!command.backup || command.allowSudoLog || !this.logged.includes(on), 'sudo logs a backup')
         const log = readSource(world, this.machine(on), source)
         if (log === null) return { refusal: 'It lacks that point.' }
         return source.kind === 'restore' ? foundIn(log) : { last: log.last, timestamp: log.timestamp, text: '' }
@@ -142,6 +145,7 @@ export class Site {
       machines,
       plan: this.#planner(command),
       agrees,
+      allowsSudoLog: command.allowSudoLog === true,
       say,
       pause: async () => world.settle(),
     }).then(

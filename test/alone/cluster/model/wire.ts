@@ -8,8 +8,6 @@ import type { PlanStep } from '../../../../src/cli/cluster/plan/plan.ts'
 const filter = new Function('require', 'console', reportFilter)
 
 export class Wire {
-  /** Whether sudo logs on the machines. */
-  warns = false
   /** The traffic of the last command. */
   log = ''
   /** The machines whose part of that traffic has a secret. */

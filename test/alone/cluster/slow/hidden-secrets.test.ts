@@ -33,22 +33,24 @@ test('digests lead to the same plans and the same secrets as the secrets themsel
   }
 })
 
-test('no secret travels before the operator has seen the warning and agreed', async () => {
+test('no secret travels through a sudo that logs, until the operator allows it', async () => {
   const site = new Site()
   site.add(3)
   site.draft.settings = { APP_WEBHOOK_URL: url }
   site.draft.afterBackup = 'hush-script'
   await succeeds(site, { new: true })
-  const wire = Object.assign(new Wire(), { warns: true })
+  const wire = new Wire()
+  site.logged = ['n1', 'n2', 'n3']
   site.wire = wire
   assert.equal((await site.run()).output.trim(), 'Nothing to do.')
   assert.doesNotMatch(wire.log, /hush/)
   site.draft.settings.APP_WEBHOOK_URL = `${url}2`
-  for (const command of [{ dryRun: true }, { declines: true }]) {
-    assert.match((await site.run(command)).output, /APP_WEBHOOK_URL: https:\/\/app\/\*\*\*.*sudo LOGS/s)
-    assert.doesNotMatch(wire.log, /hush/)
-  }
-  assert.equal((await succeeds(site)).output.match(/sudo LOGS/g)?.length, 3)
+  const { output } = await succeeds(site, { dryRun: true })
+  assert.match(output, /APP_WEBHOOK_URL: https:\/\/app\/\*\*\*.*would refuse.*sudo LOGS/s)
+  assert.doesNotMatch(wire.log, /hush/)
+  await refuses(site, /(sudo LOGS on n\d\n){3}.*--allow-sudo-log\.\nNothing was changed\.$/)
+  assert.doesNotMatch(wire.log, /hush/)
+  await succeeds(site, { allowSudoLog: true })
   assert.equal(site.machine('n2').settings.APP_WEBHOOK_URL, `${url}2`)
 
   site.disown()

@@ -1,10 +1,10 @@
-// Which secrets travel, through which machines, and whether the warning about sudo's log names exactly those machines.
+// Which secrets travel, through which machines, and whether the refusal for sudo's log names exactly those machines.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { carriesSecrets, withKeepWords } from '../../../../src/cli/cluster/kept-secrets.ts'
 import type { MachineAction } from '../../../../src/cli/cluster/plan/plan.ts'
-import { succeeds } from '../model/founded.ts'
+import { refuses, succeeds } from '../model/founded.ts'
 import { reportOf } from '../model/report.ts'
 import { type Command, Site } from '../model/site.ts'
 import { Wire } from '../model/wire.ts'
@@ -19,16 +19,21 @@ async function foundedWithSecrets(): Promise<Site> {
   site.draft.afterBackup = 'hush-script'
   await succeeds(site, { new: true })
   await succeeds(site)
-  site.wire = Object.assign(new Wire(), { warns: true })
+  site.wire = new Wire()
+  site.logged = [...all, 'n4']
   return site
 }
 
+/** Runs the command, and repeats it with --allow-sudo-log if it is refused. */
 async function travelled(site: Site, command: Command = {}) {
-  const { output, changes } = await succeeds(site, command)
-  const { exposed, log } = site.wire as Wire
-  assert.notEqual(changes, '')
+  const wire = site.wire as Wire
+  const { end, message, steps } = await site.run(command)
+  assert.equal(steps.length === 0, end === 'refused')
+  assert.doesNotMatch(wire.log, /hush/)
+  if (end !== 'done') await succeeds(site, { ...command, allowSudoLog: true })
+  const { exposed, log } = wire
   const machines = [...exposed].sort()
-  assert.deepEqual((output.match(/(?<=sudo LOGS on )\w+/g) ?? []).sort(), machines)
+  assert.deepEqual(message.match(/(?<=sudo LOGS on )\w+/g) ?? [], machines)
   return { machines, secrets: [...new Set(log.match(/hush-[\w-]+/g))].sort() }
 }
 
@@ -44,7 +49,7 @@ function heldBy({ world }: Site) {
 test('an upgrade, a changed setting, a restart and a restore send no secret, and every machine keeps its own', async () => {
   const site = await foundedWithSecrets()
   site.draft.certificates = 1
-  await succeeds(site)
+  await succeeds(site, { allowSudoLog: true })
   const before = heldBy(site)
   site.draft.release++
   assert.deepEqual(await travelled(site), nothing)
@@ -56,16 +61,36 @@ test('an upgrade, a changed setting, a restart and a restore send no secret, and
   assert.deepEqual(heldBy(site), before)
 })
 
-test('a declined warning sends no secret', async () => {
+test('a declined plan sends no secret', async () => {
   const site = await foundedWithSecrets()
-  assert.match((await site.run({ rotate: 'secret', declines: true })).output, /sudo LOGS/)
+  assert.equal((await site.run({ rotate: 'secret', allowSudoLog: true, declines: true })).questions, 1)
   assert.doesNotMatch(String(site.wire?.log), /hush/)
+})
+
+test('a restore stops no node if sudo would log the secrets for a new machine', async () => {
+  const site = await foundedWithSecrets()
+  site.replace('n3')
+  site.logged = ['n3']
+  await refuses(site, /sudo LOGS on n3/, { verb: 'restore' })
+  await refuses(site, /sudo LOGS on n3/, { verb: 'restore', backup: 'copies' })
+})
+
+test('a backup travels through a sudo that logs only if the operator allows it, and a repeat sends none', async () => {
+  const site = await foundedWithSecrets()
+  const restore = { verb: 'restore', backup: 'copies' } as const
+  assert.match((await succeeds(site, { ...restore, dryRun: true })).output, /would refuse.*sudo LOGS on n1/s)
+  await refuses(site, /sudo LOGS on n1\n.*--allow-sudo-log\.\nNothing was changed\.$/, restore)
+  assert.match((await succeeds(site, { ...restore, allowSudoLog: true })).changes, /begin/)
+  site.world.write()
+  site.world.copy()
+  assert.match((await succeeds(site, restore)).output, /NOT gone back/)
 })
 
 test('a rotation sends only the new secret, and retiring the old one sends none', async () => {
   const site = await foundedWithSecrets()
   for (const name of ['secret', 'application', 'APP_SECRET']) {
-    const fresh = `hush-${name}-${site.outcomes.length}`
+    // The first run is refused.
+    const fresh = `hush-${name}-${site.outcomes.length + 1}`
     assert.deepEqual(await travelled(site, { rotate: name }), { machines: all, secrets: [fresh] })
     if (name !== 'secret') assert.deepEqual(await travelled(site, { retire: name }), nothing)
     for (const { secrets } of heldBy(site))

@@ -20,11 +20,18 @@ const harden = (shell: string) => `usermod --shell /usr/bin/${shell} admin &&
   echo 'Defaults log_input, log_output' >/etc/sudoers.d/logging && chmod 440 /etc/sudoers.d/logging &&
   echo 'AllowUsers admin' >>${sshdSettings} && systemctl restart ssh`
 
+const allowingSudoLog = (commands: string) => commands.replaceAll('cluster apply', '$& --allow-sudo-log')
+const refusal = /sudo LOGS .* last line of sudoers:\n +(.+)\n.*--allow-sudo-log/
+
 export async function checkHardened(world: World): Promise<void> {
   const [n1, n2, n3, backupHost] = world.machines
   const tutorial = await beginTutorial(world)
   await Promise.all([n1, n2, n3, backupHost].map((machine, at) => machine.sh(harden(loginShells[at % 2] ?? ''))))
-  await world.step('Start the cluster', () => tutorial.type(commandsOf('Start the cluster')))
+  await world.step('The install is refused, until the operator allows the log', async () => {
+    await assert.rejects(tutorial.type(commandsOf('Start the cluster')), { stderr: refusal })
+    await world.each('test ! -e /usr/lib/raft-sidecar && test ! -e /etc/raft-sidecar')
+    await tutorial.type(allowingSudoLog(commandsOf('Start the cluster')))
+  })
   await checkScripts(world, tutorial)
   await checkSudoLogs(world, tutorial)
   await world.step('A shared connection to a frozen machine does not hang the status', () => checkFrozen(n3, tutorial))
@@ -41,7 +48,7 @@ async function checkScripts(world: World, { type, follow }: Tutorial): Promise<v
     await n3.sh('usermod --shell /bin/bash admin')
   })
   await world.step('allow-copies.sh names the line that AllowUsers lacks', async () => {
-    const commands = commandsOf('Copy the backups elsewhere')
+    const commands = allowingSudoLog(commandsOf('Copy the backups elsewhere'))
     const { stdout, stderr } = await type(commands).then(assert.fail, (error) => error)
     assert.equal(stdout, '')
     const line = /has AllowUsers.*^ {2}(AllowUsers \w+)$/ms.exec(stderr)?.[1] ?? assert.fail(stderr)
@@ -68,13 +75,13 @@ async function checkScripts(world: World, { type, follow }: Tutorial): Promise<v
 }
 
 async function checkSudoLogs(world: World, { type }: Tutorial): Promise<void> {
-  const [n1, , n3] = world.machines
+  const [n1, , n3, backupHost] = world.machines
   const secrets = await secretsOn(n1)
   const logged = async () => (await Promise.all(world.members.map((each) => loggedSecrets(each, secrets)))).flat()
   const emptyLogs = () => Promise.all(world.members.map(emptySudoLogs))
   const printSecret = (filter: string) =>
     type(`echo 'cat /etc/raft-sidecar/orders.secret | ${filter}' | ssh admin@${n1.address} sudo sh`)
-  // Only a plan whose steps would carry secrets has the warning.
+  // Only a plan whose steps would carry secrets names sudo.
   const dryRun = () => type('npx raft-sidecar cluster apply --dry-run --rotate secret 2>&1')
   const apply = (edit: string) => type(`sed -i '${edit}' cluster.yaml && npx raft-sidecar cluster apply 2>&1`)
 
@@ -93,6 +100,16 @@ async function checkSudoLogs(world: World, { type }: Tutorial): Promise<void> {
     await dryRun()
     for (const files of await world.each('find /var/log/sudo-io -name stdout')) assert.notEqual(files, '')
     assert.deepEqual(await logged(), [])
+  })
+  await world.step('Neither a secret nor a backup travels without the flag', async () => {
+    await type(`rsync --archive 'copies@${backupHost.address}:*/orders/' copies/`)
+    await emptyLogs()
+    for (const words of ['secret tokens', 'apply --rotate secret', 'restore --backup copies'])
+      await world.unchanged(() => assert.rejects(type(`npx raft-sidecar cluster ${words}`), { stderr: refusal }))
+    assert.deepEqual(await logged(), [])
+    for (const machine of world.members) assert.deepEqual(await loggedSecrets(machine, [' backup/']), [])
+    assert.match(await type('npx raft-sidecar cluster secret tokens --allow-sudo-log'), /^root operator token_/m)
+    assert.notDeepEqual(await logged(), [])
   })
   /** `restarted` has the machines whose node must restart. */
   async function sendsNoSecret(edit: string, restarted: readonly Machine[]): Promise<void> {
@@ -120,13 +137,15 @@ async function checkSudoLogs(world: World, { type }: Tutorial): Promise<void> {
     await sendsNoSecret('s|n3: {|& package: next.deb,|', [n3])
     await sendsNoSecret('s| package: next.deb,||', [n3])
   })
-  await world.step('The dry run warns, and names a line of sudoers that exempts the user', async () => {
-    const warning = await dryRun()
-    const line = /sudo LOGS .* last line of sudoers:\n +(.+)/.exec(warning)?.[1] ?? assert.fail(warning)
-    await world.each(`echo '${line}' >>/etc/sudoers && visudo --check`)
+  await world.step('The dry run names a line of sudoers that exempts the user', async () => {
+    const printed = await dryRun()
+    const line = refusal.exec(printed)?.[1] ?? assert.fail(printed)
+    for (const machine of [...world.members, backupHost])
+      await machine.sh(`echo '${line}' >>/etc/sudoers && visudo --check`)
     await emptyLogs()
     assert.doesNotMatch(await dryRun(), /sudo/)
     await printSecret('cat')
+    await type('npx raft-sidecar cluster secret tokens')
     assert.deepEqual(await logged(), [])
   })
 }

@@ -247,7 +247,7 @@ it('only the secrets that a step needs travel', { skip: skip || (!processor && '
   assert.match(String(report.settings.APP_WEBHOOK_URL), /^https:\/\/app:8\/<hidden:\w+>\?<hidden:\w+>$/)
   assert.deepEqual([report.settings.ZONE, report.settings.TZ, report.secrets.files.TLS_CA], ['a', 'UTC', 'public'])
   assert.equal(report.handedToken, report.secrets.tokens[0]?.token)
-  assert.match((await machines.sudoWarnings(['n1'])).join(), /^Warning for n1: Cannot find out .* of no-such-user/)
+  assert.match((await machines.sudoLogs(['n1'])).join(), /^n1: Cannot find out .* of no-such-user/)
   const source = { kind: 'recover', old: null, without: [] } as const
   await machines.tryOut({ on: 'n1', source, settings: { APP_WEBHOOK_URL: 'https://app/hush-trial' } })
   const step = { on: 'n1', what: '', action: { type: 'hand-over', token: String(report.handedToken) } } as const
@@ -267,17 +267,9 @@ it('only the secrets that a step needs travel', { skip: skip || (!processor && '
   writeFileSync(file, 'name: orders\npackage: agent.deb\nmachines:\n  n1: { ssh: logged-too }\n')
   mkdirSync(at('logged-too.run/systemd/system'), { recursive: true })
   writeFileSync(at('logged-too.run/report'), JSON.stringify(original))
-  const warnings: string[] = []
-  const showSecret = (agrees: boolean) => {
-    const terminal = {
-      stderr: (text: string) => warnings.push(text),
-      confirm: async () => agrees,
-      makeOutputPrivate() {},
-    }
-    return showClusterSecret({ file }, terminal as unknown as CliEnvironment, 'secret')
-  }
-  await assert.rejects(showSecret(false), /No secret was fetched/)
-  assert.match(warnings.join(), /Defaults:no-such-user !log_input/)
+  const terminal = { confirm: async () => true, makeOutputPrivate() {} } as unknown as CliEnvironment
+  const showSecret = (allowSudoLog: boolean) => showClusterSecret({ file, allowSudoLog }, terminal, 'secret')
+  await assert.rejects(showSecret(false), /Defaults:no-such-user !log_input.*--allow-sudo-log/s)
   assert.deepEqual(travelled('logged-too'), [])
   assert.deepEqual([await showSecret(true), travelled('logged-too')], [{ text: 'hush-peer' }, ['hush-peer']])
 
