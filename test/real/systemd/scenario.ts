@@ -7,6 +7,7 @@ import { checkCertificates, checkExpiry } from './groups/certificates.ts'
 import { checkChosenFiles } from './groups/chosen-files.ts'
 import { checkDeployments } from './groups/deployments.ts'
 import { checkDisks } from './groups/disks.ts'
+import { repeatEarlierRestores } from './groups/earlier-restores.ts'
 import { checkEmergencies, checkQuietFullDisk } from './groups/emergencies.ts'
 import { checkFaults } from './groups/faults.ts'
 import { checkLostMachines, checkLostMajority, checkRestores } from './groups/going-back.ts'
@@ -55,6 +56,7 @@ const groups: Readonly<Record<string, Group>> = {
   'Restore and undo': checkRestores,
   'Lose the majority': checkLostMajority,
   'Lose all machines': checkLostMachines,
+  'Repeat the restores of the previous release': repeatEarlierRestores,
   'Lose all data disks': checkEmptyDisks,
   'Copies of every minute': checkCopies,
   'Copies in a bucket': checkBucket,

@@ -10,6 +10,7 @@ import { listBackups } from '../../../../src/server/recovery/backups/listing.ts'
 import { nodeDisk } from '../../../../src/server/storage/disk/node-disk.ts'
 import { deb, debOf, npmPackageOf } from '../machines/releases.ts'
 import type { World } from '../world.ts'
+import { checkNothingIsPaused, enqueue, resumeQueues } from './going-back.ts'
 import { clusterIdOf } from './history.ts'
 
 const backups = '/var/lib/raft-sidecar-backups/orders'
@@ -56,6 +57,7 @@ export async function checkChosenFiles(world: World, agent: 'present' | 'previou
     world.useOnly(n1)
     await world.boot()
     await world.follow('Install')
+    await enqueue(world)
     for (let value = 1; value <= 8; value++) {
       await n1.sh(`raft-sidecar set balance ${value} && systemctl reset-failed && ${backUp}`)
       if (value === 4) [early, middle] = [await indexAfter(43), await indexAfter(44)]
@@ -81,9 +83,9 @@ export async function checkChosenFiles(world: World, agent: 'present' | 'previou
     await save(11)
     await onlyFinishes(restore)
   })
-  await world.step('--again goes back once', async () => {
+  await world.step('--again goes back once, and pauses the queue', async () => {
     const again = `--again ${(await clusterIdOf(world)).slice(0, 8)}`
-    await restore(again)
+    await resumeQueues(world, await restore(again))
     assert.equal(await balance(), '9')
     await save(12)
     await onlyFinishes(() => restore(again))
@@ -93,8 +95,9 @@ export async function checkChosenFiles(world: World, agent: 'present' | 'previou
     const index = await indexAfter(13)
     await n1.sh('raft-sidecar set balance 14 && systemctl restart raft-sidecar@orders')
     assert.match(await restore(`--until ${index} --dry-run`), /has not checked whether n1 .* has the log/)
-    await restore(`--until ${index}`)
+    await restore(`--until ${index} --no-paused`)
     assert.equal(await balance(), '13')
+    await checkNothingIsPaused(world)
     const names = Object.keys(await sentBy(world, `--backup copies --until ${middle} --listener-at 0`))
     assert.ok(names.filter((name) => name.endsWith('.snapshot')).length <= 2, names.join())
     assert.equal(await balance(), '44')

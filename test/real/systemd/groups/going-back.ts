@@ -1,7 +1,7 @@
 // `cluster restore` and `cluster recover`, while clients write.
 
 import assert from 'node:assert/strict'
-import { commandsOf } from '../manual.ts'
+import { commandIn, commandsOf } from '../manual.ts'
 import { appliedBy, type World } from '../world.ts'
 import {
   checkRestored,
@@ -21,9 +21,29 @@ export function restoreTo(moment: Moment): string {
   return withTime(commandsOf('Restore a backup'), moment)
 }
 
+/** Gives the cluster a queue that a restore can pause. */
+export async function enqueue({ machines: [n1] }: World): Promise<void> {
+  await n1.sh('raft-sidecar enqueue invoices 1')
+}
+
+export async function checkNothingIsPaused({ machines: [n1] }: World): Promise<void> {
+  assert.match(await n1.sh('raft-sidecar resume 2>&1'), /^Nothing is paused/)
+}
+
+/** `printed` is the output of the restore, which must lead the operator to these steps. */
+export async function resumeQueues(world: World, printed: string): Promise<void> {
+  const follow = (words: string) => world.machines[0].sh(commandIn('Decide what runs again', words))
+  assert.match(printed, /1 queue is paused since a restore/)
+  assert.match(await follow('resume'), /^queue +invoices +1\b/m)
+  await follow('--all')
+  await checkNothingIsPaused(world)
+}
+
 export async function checkRestores(world: World): Promise<void> {
   await world.install()
-  const [early, late] = [await momentAfterBackup(world), await momentOf(world)]
+  const early = await momentAfterBackup(world)
+  await enqueue(world)
+  const late = await momentOf(world)
   await world.smoothStep('A refusal and a dry run stop no node', async () => {
     await world.refuses("restore --until '2050-01-01 10:00Z'", /Cannot go back/)
     await world.unchanged(async () => assert.match(await world.paste(`${restoreTo(early)} --dry-run`), /\blos[et]/i))
@@ -31,8 +51,10 @@ export async function checkRestores(world: World): Promise<void> {
   for (const [title, moment] of Object.entries({ 'Restore to a time': early, 'Try a later time': late }))
     await world.step(title, async () => {
       const first = firstIndex()
-      await world.paste(restoreTo(moment))
+      const printed = await world.paste(restoreTo(moment))
       await checkRestored(world, moment, first)
+      if (moment === late) await resumeQueues(world, printed)
+      else assert.doesNotMatch(printed, /pause|resum/)
     })
   await world.step('Undo two restores', async () => {
     const original = await clusterIdOf(world)
@@ -45,6 +67,7 @@ export async function checkRestores(world: World): Promise<void> {
     assert.ok((await world.cluster('status')).includes(`--from ${from}`), 'status prints the command')
     await withoutApplications(world, () => world.paste(commandsOf('Undo a restore').replace(/n1\/old-\w+/, from)))
     await checkUndone(world, mistake)
+    await checkNothingIsPaused(world)
   })
 }
 
