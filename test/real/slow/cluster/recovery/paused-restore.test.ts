@@ -77,7 +77,10 @@ test('the status advises a retry only of jobs that have failed since the restore
   const backup = join(cluster.directory, 'backup')
   assert.equal((await runAt(sidecar.apiUrl, ['snapshot', backup])).exitCode, 0)
   await cluster.kill('n1')
-  assert.equal((await command(sidecar, 'restore', backup, '--replace', '--no-paused')).exitCode, 0)
+  // The repeat has no flag, and must leave the queue running.
+  const restoring = ['restore', backup, '--replace', '--keep-as', 'old-20510101T000000Z']
+  assert.equal((await command(sidecar, ...restoring, '--no-paused')).exitCode, 0)
+  assert.match((await command(sidecar, ...restoring)).out, /^Nothing was changed/)
   cluster.start('n1')
   await cluster.serve()
 

@@ -71,7 +71,7 @@ async function lastTime(): Promise<string> {
 
 async function takeToken(lock: string): Promise<number> {
   const client = createClient({ url: n1.apiUrl })
-  return await client.lock(lock, ({ token }) => token).finally(() => client.close())
+  return await client.lock(lock, ({ fencingToken }) => fencingToken).finally(() => client.close())
 }
 
 const stop = () => Promise.all([n1, n2].map(({ id }) => cluster.kill(id, 'SIGTERM')))
@@ -130,9 +130,14 @@ test('a node does not take a half-replaced directory for an empty one', async ()
   await writeFile(join(n2.dataDir, 'restoring'), '')
   cluster.start('n2')
   assert.equal(await cluster.exit('n2'), 65)
-  assert.match((await run(n2, 'reset', '--undo')).stdout, /has the files from before the interrupted command/)
+  await succeeds(n2, 'reset', '--undo', oldDirectory)
   assert.ok((await namesOf(n2)).includes('metafile'))
-  assert.equal((await run(n2, 'reset', '--undo')).exitCode, 65)
+  // The rollback of one command must not pass for the undo of an earlier one.
+  const earlier = (await namesOf(n2)).find((name) => name.startsWith('old-')) as string
+  await writeFile(join(n2.dataDir, 'replacing'), JSON.stringify({ ...marker, areOldFilesOut: false }))
+  const { exitCode, stderr } = await run(n2, 'reset', '--undo', earlier, '--instance', 'orders')
+  assert.equal(exitCode, 65)
+  assert.match(stderr, new RegExp(`it has finished.*\`raft-sidecar-install orders --recover ${earlier} --accept`, 's'))
   // A log continues only a backup of its own cluster.
   await startsWith('wrong', n1, n2)
   await writeHistory('early', 'middle', 'late', 'wrong')
