@@ -132,13 +132,13 @@ export class Directory {
   }
 
   /** Resolves with the last entry, and the indexes of the kept commands. */
-  async restore(point: Point | null = null, listenerAt?: number, without?: number) {
+  async restore(point: Point | null = null, listenerAt?: number) {
     // The disk in memory lists no subdirectories.
     const inTop = [...new Set(this.names.map((name) => name.replace(/\/.*/, '')))]
     const list = async (path: string) => (path === '/backups' ? inTop : await this.disk.list(path))
     const disk = { list, open: (path: string) => this.disk.open(path, 'read') }
     const given = { disk, path: '/backups', contents: this.names.filter((name) => !name.includes('/')) }
-    const plan = await chooseRestore({ ...replay, ...given, point, listenerAt, without })
+    const plan = await chooseRestore({ ...replay, ...given, point, listenerAt })
     assert.ok(plan.kind === 'saved-log')
     const kept: number[] = []
     for await (const { index } of (await decodePart(plan.application()))?.kept?.commands ?? []) kept.push(index)

@@ -1,6 +1,6 @@
 // Manages the directory of `snapshot --keep`, and decides which backups to delete. On the node's own file system, old
 // backups may be deleted first to make room. Elsewhere, a backup is deleted only after a newer one is saved. Age comes
-// from file names, not log indexes: after `reset --undo`, the abandoned cluster's backups have the highest indexes.
+// from file names, not log indexes: the backups of another cluster can be older and still have higher indexes.
 // Invariant: a cluster that began empty deletes nothing from before its founding, which may be all that is left.
 // `--keep` neither counts nor deletes the backups of another cluster that may still run, while the disk has room.
 
@@ -280,8 +280,8 @@ export class BackupDirectory {
     const hasDeleted = this.#hasRotated || this.deletedForRoom > 0
     const others = (await this.#others().catch(() => [])).filter(({ kind }) => kind === 'confirmed')
     let oldestIndex = Number.POSITIVE_INFINITY
-    // Find the lowest log index of all backups. The oldest file may be from a cluster that `reset --undo` has
-    // abandoned. Reporting its high index would make the cluster take all later backups for deleted.
+    // Find the lowest log index of all backups. The oldest file may be from a cluster with higher indexes, such as
+    // a drill. Reporting its high index would make the cluster take all later backups for deleted.
     for (const path of [...others.map((other) => other.path), this.file]) {
       const head = await readSnapshotHead(nodeDisk, path).catch(() => null)
       if (head !== null) oldestIndex = Math.min(oldestIndex, head.metadata.lastIncluded.index)

@@ -59,7 +59,7 @@ export async function backUpLogOnly(run: LogRun): Promise<Printed> {
     }
     const markedMs = (await stat(join(path, markName)).catch(() => null))?.mtimeMs ?? 0
     if (Math.abs(Date.now() - markedMs) < wholeBackupEveryMs) {
-      // After an undo, the log still continues an earlier backup. With it, no restore picks the abandoned history.
+      // The newest backup may be a drill's. The log after an earlier one keeps a restore from choosing that drill.
       await save(run, null, true).catch(failing)
       const why = 'The node cannot continue the newest backup, and --log-only takes at most one whole backup an hour'
       await failing(

@@ -179,33 +179,18 @@ test('a node that has lost the next entries continues nothing', async () => {
   assert.equal(await directory.save(new Cluster(cluster)), null)
 })
 
-test('after an undo, the newest name chooses the history, and the log continues the earlier backups', async () => {
+test('beside the backups of a drill, the log continues the earlier ones, and so causes a refusal', async () => {
   const { cluster, directory } = await filled()
-  const abandoned = new Cluster(cluster)
-  await directory.backUp(abandoned.through(10))
-  await directory.save(abandoned.through(20))
-  const during = { unixMs: abandoned.entries[16]?.timestampMs ?? 0 }
-  assert.equal((await directory.restore()).index, abandoned.at(20))
+  const drill = new Cluster(cluster)
+  await directory.backUp(drill.through(10))
   assert.equal(await directory.save(cluster.through(62)), null)
-  const newest = await directory.backUp(cluster)
-  assert.equal(await directory.save(cluster.through(64), newest), 4)
-  assert.equal((await directory.restore()).index, cluster.at(64))
-  assert.equal((await directory.restore(during)).index, cluster.at(60))
-  assert.equal((await directory.restore({ index: abandoned.at(15) })).index, abandoned.at(15))
-  // A copy may have the log files, and not yet the backup.
-  await directory.disk.remove(`/backups/${newest}`)
-  assert.match(await directory.refusal(abandoned.at(20)), /has later entries/)
+  assert.equal(await directory.save(cluster, null, true), 2)
+  assert.match(await directory.refusal(cluster.at(62)), /written after a later one began/)
+  assert.equal(await directory.save(cluster.through(64), await directory.backUp(cluster)), 2)
+  assert.match(await directory.refusal(cluster.at(64)), /written after a later one began/)
 })
 
-test('after an undo, the log alone keeps a restore from choosing the abandoned history', async () => {
-  const { cluster, directory } = await filled()
-  await directory.backUp(new Cluster(cluster))
-  assert.equal(await directory.save(cluster.through(62), null, true), 2)
-  assert.match(await directory.refusal(cluster.at(62)), /has later entries/)
-})
-
-// The two clusters took turns, so both restores should succeed. See "Restores" in docs/reference/limits.md.
-test("known failure: after a backup that ends at a restored cluster's no-op, a restore needs an index", async () => {
+test("a backup that ends at a restored cluster's no-op needs no index", async () => {
   const { cluster, directory } = await filled()
   const restored = new Cluster(cluster)
   const [noop, ...later] = restored.entries
@@ -213,27 +198,25 @@ test("known failure: after a backup that ends at a restored cluster's no-op, a r
   const { timestampMs, clusterTimeMs } = cluster.entries[39] as Entry
   restored.entries = [entry({ ...noop, timestampMs, clusterTimeMs })]
   await directory.backUp(restored)
-  assert.match(await directory.refusal(restored.at(1)), /has later entries/)
+  assert.equal((await directory.restore()).index, restored.at(1))
   restored.entries.push(...later)
   await directory.save(restored)
-  assert.match(await directory.refusal(restored.at(3)), /took writes at the same time/)
+  assert.equal((await directory.restore()).index, restored.at(3))
+  assert.equal((await directory.restore({ unixMs: timestampMs + 5 })).index, cluster.at(45))
 })
 
-// Seed 656479449 fails "histories that took turns are not refused". Only a backup shows where a cluster's indexes
-// begin, so the log file counts for the cluster before it. See "Restores" in docs/reference/limits.md.
-test("known failure: a drill's log file without its backup makes two clusters that took turns look like rivals", async () => {
+// Only a backup shows where a cluster's indexes begin, so the log file counts for the cluster before it.
+test("a drill's log file without its backup is refused at the end, but not for a time before it", async () => {
   const { cluster, directory } = await filled()
-  await directory.backUp(new Cluster(cluster))
-  await directory.backUp(cluster.through(62))
-  const drill = new Cluster(cluster)
+  const restored = new Cluster(cluster)
+  await directory.backUp(restored)
+  const drill = new Cluster(restored)
   const backup = await directory.backUp(drill)
   assert.equal(await directory.save(drill.through(5)), 2)
-  await directory.backUp(cluster.through(63))
-  const beforeDrill = { unixMs: cluster.entries[61]?.timestampMs ?? 0 }
-  assert.equal((await directory.restore(beforeDrill)).index, cluster.at(62))
+  await directory.backUp(restored.through(4))
   await directory.disk.remove(`/backups/${backup}`)
-  await assert.rejects(directory.restore(beforeDrill), /took writes at the same time/)
-  assert.equal((await directory.restore({ index: cluster.at(62) })).index, cluster.at(62))
+  assert.match(await directory.refusal(restored.at(4)), /has later entries that no backup leads to/)
+  assert.equal((await directory.restore({ unixMs: restored.entries[2]?.timestampMs ?? 0 })).index, restored.at(3))
 })
 
 test('a dump from before a restore is refused with the points that fit it', async () => {
@@ -286,21 +269,13 @@ test('a dump that lies between the last command of a backup and its end is from 
   await assert.rejects(directory.restore(null, cluster.at(11)), /dump is from another history/)
 })
 
-test('a refusal after an undo names the later entries that an earlier backup leads to', async () => {
+test('saving reads no log file of a later cluster', async () => {
   const { cluster, directory } = await filled()
-  const other = await new Directory().add(directory)
-  await directory.backUp(new Cluster(cluster).through(10))
-  await other.save(cluster.through(70))
-  assert.match(await (await directory.add(other)).refusal(cluster.at(70)), /has later entries/)
-})
-
-test('after an undo, saving reads no log file of the abandoned cluster', async () => {
-  const { cluster, directory } = await filled()
-  const abandoned = new Cluster(cluster)
-  await directory.backUp(abandoned.through(10))
-  await directory.save(abandoned.through(40))
-  const ofAbandoned = directory.logs.slice(-3).map((name) => `/backups/${name}`)
+  const drill = new Cluster(cluster)
+  await directory.backUp(drill.through(10))
+  await directory.save(drill.through(40))
+  const ofDrill = directory.logs.slice(-3).map((name) => `/backups/${name}`)
   const open = directory.disk.open.bind(directory.disk)
-  directory.disk.open = (path, mode) => (ofAbandoned.includes(path) ? assert.fail(path) : open(path, mode))
+  directory.disk.open = (path, mode) => (ofDrill.includes(path) ? assert.fail(path) : open(path, mode))
   assert.equal(await directory.save(cluster, await directory.backUp(cluster.through(64))), 4)
 })

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { describeSummary, summarizePlan } from '../../../src/cli/offline/plan-text.ts'
-import { BeyondFiles, RivalHistories } from '../../../src/server/recovery/refusals.ts'
+import { AmbiguousHistory, BeyondFiles } from '../../../src/server/recovery/refusals.ts'
 import { Cluster, Directory, letTimePass } from '../../tools/backup-directory.ts'
 
 const hourMs = 3_600_000
@@ -33,7 +33,7 @@ async function withDrill() {
 /** Resolves with the indexes that the refusal offers, after it has restored each. */
 async function offered(directory: Directory, point: { unixMs: number } | null = null): Promise<number[]> {
   const error = await directory.restore(point).catch((error: unknown) => error)
-  assert.ok(error instanceof RivalHistories, String(error))
+  assert.ok(error instanceof AmbiguousHistory, String(error))
   assert.equal(error.exitCode, 65)
   const indexes = [...error.message.matchAll(/--until (\d+)$/gm)].map(([, index]) => Number(index))
   for (const index of indexes) assert.equal((await directory.restore({ index })).index, index)
@@ -41,7 +41,7 @@ async function offered(directory: Directory, point: { unixMs: number } | null = 
 }
 
 describe('several histories', () => {
-  test('after a restore, the newest backup chooses, and the plan names the earlier history', async () => {
+  test('after a restore, the highest cluster wins, and the plan names the earlier history', async () => {
     const { cluster, drill: restored, merged } = await withDrill()
     const plan = await (await merged()).restore()
     assert.equal(plan.index, restored.at(10))
@@ -52,11 +52,44 @@ describe('several histories', () => {
     assert.deepEqual(others, [])
   })
 
-  test('after an undo, a log file that spans the abandoned cluster causes no refusal', async () => {
-    const { cluster, directory, drill: abandoned, merged } = await withDrill()
-    await directory.save(cluster.through(65), await directory.backUp(cluster))
-    const { index, otherHistories } = await (await merged()).restore()
-    assert.deepEqual([index, otherHistories.map(({ end }) => end.index)], [cluster.at(65), [abandoned.at(10)]])
+  test('a time belongs to the highest cluster that had begun by then', async () => {
+    const { cluster, drill: restored, ofDrill, merged } = await withDrill()
+    await ofDrill.save(restored.through(20))
+    const all = await merged()
+    assert.equal((await all.restore(timeOf(cluster, 55))).index, cluster.at(55))
+    assert.equal((await all.restore(timeOf(restored, 15))).index, restored.at(15))
+    await assert.rejects(all.restore({ unixMs: timeOf(cluster, 60).unixMs + 1 }), /no backup and its log files reach/)
+  })
+
+  test('a later name does not make an earlier cluster win, nor hide a damaged backup of the later one', async () => {
+    const { cluster, directory, drill: restored, ofDrill, merged } = await withDrill()
+    const newest = await ofDrill.backUp(restored.through(20))
+    await directory.backUp(cluster, '.unconfirmed.snapshot')
+    assert.equal((await (await merged()).restore()).index, restored.at(20))
+    await ofDrill.write(newest, encrypted)
+    assert.match(await (await merged()).refusal(restored.at(10)), RegExp(`${newest} is damaged`))
+  })
+
+  test('the names of its backups show when a cluster began, if a wrong clock has raised its indexes', async () => {
+    const { cluster, directory } = await filled()
+    letTimePass(24 * hourMs)
+    const restored = new Cluster(cluster)
+    letTimePass(-24 * hourMs)
+    await directory.backUp(restored)
+    await directory.save(cluster.through(70), null, true)
+    assert.deepEqual(await offered(directory), [cluster.at(70), restored.at(3)])
+  })
+
+  test('a later file with a lower index is refused, if no backup shows where the higher cluster began', async () => {
+    const { cluster, directory } = await filled()
+    const restored = new Cluster(cluster)
+    restored.history.shift()
+    await directory.backUp(restored)
+    assert.equal((await directory.restore()).index, restored.at(3))
+    await directory.save(cluster.through(62), null, true)
+    assert.match(await directory.refusal(cluster.at(62)), /\.log is later than .* but has a lower index/)
+    await directory.backUp(cluster.through(70))
+    assert.match(await directory.refusal(restored.at(3)), /\.snapshot is later than .* but has a lower index/)
   })
 
   test('histories that wrote at the same time are refused, whichever has the newest backup', async () => {
@@ -86,33 +119,14 @@ describe('several histories', () => {
     assert.equal((await (await merged()).restore(timeOf(cluster, 55))).index, cluster.at(55))
   })
 
-  test('a drill that ended over three hours ago is only named, but one that outlasts production is not', async () => {
+  test('no time that passes decides between two clusters', async () => {
     const { cluster, directory, drill, ofDrill, merged } = await withDrill()
-    await directory.save(cluster.through(70))
-    await ofDrill.save(drill.through(20))
-    letTimePass(3 * hourMs - 1000)
+    letTimePass(24 * hourMs)
     await directory.save(cluster.through(72), await directory.backUp(cluster))
-    assert.equal((await offered(await merged())).length, 2)
-    letTimePass(2000)
-    await directory.save(cluster.through(74))
-    const { index, otherHistories } = await (await merged()).restore()
-    assert.deepEqual([index, otherHistories.length], [cluster.at(74), 1])
+    assert.deepEqual(await offered(await merged()), [cluster.at(72), drill.at(10)])
     letTimePass(24 * hourMs)
     await ofDrill.backUp(drill.through(21))
-    assert.deepEqual(await offered(await merged()), [cluster.at(74), drill.at(21)])
-  })
-
-  test('the files of one cluster can be left out, and their indexes still count as used', async () => {
-    const { cluster, directory, drill, ofDrill, merged } = await withDrill()
-    await ofDrill.save(drill.through(20))
-    await directory.add(ofDrill, ofDrill.logs)
-    for (const given of [await merged(), directory]) {
-      const { index, otherHistories, known } = await given.restore(null, undefined, drill.base.index)
-      assert.deepEqual([index, otherHistories, known.index], [cluster.at(60), [], drill.at(20)])
-    }
-    const later = new Cluster(drill)
-    await ofDrill.backUp(later)
-    assert.equal((await (await merged()).restore(null, undefined, drill.base.index)).index, later.at(3))
+    assert.deepEqual(await offered(await merged()), [cluster.at(72), drill.at(21)])
   })
 })
 
@@ -179,13 +193,13 @@ describe('files that a copy has changed', () => {
     })
   }
 
-  test('an abandoned history in a subdirectory causes no refusal, but a later one does', async () => {
+  test('a higher cluster in a subdirectory is refused, also if the lower one wrote later', async () => {
     const { cluster, directory, drill, ofDrill } = await withDrill()
     await ofDrill.save(drill.through(20))
     for (const name of ofDrill.names) await directory.write(`other/${name}`, ofDrill.read(name))
     assert.match(await directory.refusal(cluster.at(60)), /other\/\S+ seems to have later writes/)
     await directory.save(cluster.through(62))
-    assert.equal((await directory.restore()).index, cluster.at(62))
+    assert.match(await directory.refusal(cluster.at(62)), /other\/\S+ seems to have later writes/)
   })
 
   test('a log file whose name has lost its indexes is refused if it reaches further', async () => {

@@ -7,7 +7,6 @@ import { Disasters } from './disasters.ts'
 import { TotalLoss } from './total-loss.ts'
 import { Traffic } from './traffic.ts'
 
-/** Longer than the three hours after which a drill counts as finished. */
 const longMs = 4 * 3_600_000
 
 export class Drill {

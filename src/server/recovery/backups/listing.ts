@@ -19,7 +19,7 @@ export interface ListedBackup extends Moment {
 }
 
 export interface Listing {
-  /** Oldest first. Age comes from the names, because after an undo the abandoned cluster has the highest indexes. */
+  /** Oldest name first. */
   readonly backups: readonly ListedBackup[]
   /** Backups whose head cannot be read. */
   readonly damaged: readonly Pick<ListedBackup, 'path' | 'order'>[]

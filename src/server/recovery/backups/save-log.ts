@@ -30,8 +30,8 @@ export interface SavedLog {
 }
 
 /**
- * Continues the newest backup. With `newBackup`, it continues the newest other backup that it can, because after an
- * undo the newest ones hold the abandoned history. The caller must keep other runs away from the directory.
+ * Continues the newest backup. With `newBackup`, it continues the newest other backup that it can, because the newest
+ * ones may be from another cluster. The caller must keep other runs away from the directory.
  */
 export async function saveLog(saving: LogSaving): Promise<SavedLog> {
   const { disk, directory, newBackup, goesBack = newBackup !== null } = saving
@@ -47,7 +47,7 @@ export async function saveLog(saving: LogSaving): Promise<SavedLog> {
     return { ...page, ends: endsOf(page.records) }
   }
   for (const backup of goesBack ? confirmed.reverse() : confirmed.slice(-1)) {
-    // After an undo, this saves reading all files of the abandoned cluster once for each of its backups.
+    // This saves reading all files of a later cluster once for each of its backups.
     if (backup.index > through) continue
     const later = spanAt(spans, backup.index)?.files.filter(({ last }) => last > backup.index) ?? []
     const page = await findEnd({ disk, read }, backup, later)

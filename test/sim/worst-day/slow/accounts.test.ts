@@ -7,7 +7,7 @@ import { tryDirectory } from '../commands.ts'
 import { disguised, disguises } from '../disguises.ts'
 import { Drill, passHours } from '../drill.ts'
 import { operateOnce } from '../operator.ts'
-import type { Files } from '../saved.ts'
+import { type Files, timeOf } from '../saved.ts'
 import { play, type Stage } from '../stage.ts'
 import { TotalLoss } from '../total-loss.ts'
 
@@ -40,7 +40,7 @@ function answersUntil({ day }: Stage, archive: Archive, files: Files, write: num
   return day.story.slice(told)
 }
 
-test('a drill that has run beside production is refused, and only named when hours have passed', () =>
+test('a drill that has run beside production is refused, also when hours have passed', () =>
   play('listeners with a timestamp', (stage) => {
     const { day, traffic } = stage
     const archive = archiveOf(stage)
@@ -54,7 +54,7 @@ test('a drill that has run beside production is refused, and only named when hou
     const late = saveWrite(stage, archive)
     const files = loseCluster(stage, archive)
     assert.deepEqual(answersUntil(stage, archive, recent, early), ['two histories are refused'])
-    assert.deepEqual(answersUntil(stage, archive, files, late), [])
+    assert.deepEqual(answersUntil(stage, archive, files, late), ['two histories are refused'])
   }))
 
 test('a drill during which production was restored is still refused when hours have passed', () =>
@@ -76,6 +76,26 @@ test('a drill during which production was restored is still refused when hours h
     assert.deepEqual(answersUntil(stage, archive, loseCluster(stage, archive), late), ['two histories are refused'])
   }))
 
+test('a cluster that was restored needs no index, also for a time before that restore', () =>
+  play('hooks', (stage) => {
+    const { day, traffic, disasters } = stage
+    const archive = archiveOf(stage)
+    const early = saveWrite(stage, archive)
+    day.run(1500)
+    saveWrite(stage, archive)
+    const unixMs = timeOf(day.era, early)
+    day.run(1500)
+    const ending = disasters.stop('none', true)
+    disasters.restoreUntil(ending, early)
+    traffic.catchUp()
+    archive.withLog(day.first)
+    const late = saveWrite(stage, archive)
+    const files = loseCluster(stage, archive)
+    assert.deepEqual(answersUntil(stage, archive, files, late), [])
+    const way = new TotalLoss(day, archive, files).tryPoint({ unixMs }) ?? assert.fail()
+    assert.deepEqual([way.point, timeOf(way.target.era, way.target.index)], [{ unixMs }, unixMs])
+  }))
+
 test('a drill after which production has saved nothing is taken, and the plan leads to production', () =>
   play('hooks', (stage) => {
     const archive = archiveOf(stage)
@@ -95,7 +115,7 @@ test('a damaged header at the end of production does not hide that production wr
     const { name } = archive.saved.contentsOf(files).logs.findLast(({ era }) => !era.isDrill) ?? assert.fail()
     files.set(name, Buffer.alloc(8))
     const answers = answersUntil(stage, archive, files, write)
-    assert.deepEqual(answers, ['the end of the log is refused', 'the plan takes the drill'])
+    assert.deepEqual(answers, ['two histories are refused'])
   }))
 
 test('a moved twin of a later backup does not keep a restore from the time of an earlier one', () =>
