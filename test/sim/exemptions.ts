@@ -147,10 +147,30 @@ export const excusedOutcomes = {
     what: 'A restored or recovered cluster has only the writes of its source.',
     guarantees: ['you can lose the newest writes.'],
   },
+  'files of a drill': {
+    files: ['worst-day/accounts.ts', 'worst-day/total-loss.ts'],
+    what: "A directory with a drill's file may be refused, if the refusal names an index that works.",
+    guarantees: ["A drill's files need `--until INDEX`"],
+  },
+  'damaged backup file': {
+    files: ['worst-day/accounts.ts'],
+    what: 'The same for a directory with several clusters and a damaged file.',
+    guarantees: ['when a damaged file hides how long an earlier cluster wrote.'],
+  },
+  'late drill': {
+    files: ['worst-day/total-loss.ts'],
+    what: 'A restore may take a drill if the usable files of production end before the drill began.',
+    guarantees: ["A drill that began after production's last saved entry looks like a real restore"],
+  },
+  'slow link': {
+    files: ['coordination/coordination.ts', 'gaining.ts'],
+    what: 'A client may get no lock while its node keeps taking entries through a narrow link, and stays behind.',
+    guarantees: ["A link or a disk can be slower than the cluster's writes", 'its own clients may get no locks'],
+  },
   'listener ahead': {
     files: ['worst-day/disasters.ts'],
     what: 'The operator replaces the state of a listener without a position, although no node asks.',
-    guarantees: ['After a restore, a recovery or an undo, no node notices that a listener without a saved position'],
+    guarantees: ['After a restore or a recovery, no node notices that a listener without a saved position'],
   },
   'quiet gap': {
     files: ['worst-day/settle.ts'],
@@ -326,6 +346,11 @@ export const omittedFaults = {
     files: ['world/application.ts'],
     what: 'A command that may be skipped never arrives late.',
     guarantees: ['Skipping a command is safe only if `GET /position` waits for a batch in progress.'],
+  },
+  'dump before a taken command': {
+    files: ['worst-day/settle.ts'],
+    what: 'A worst day skips no command that a listener has taken, so every dump that fits must be accepted.',
+    guarantees: ['After `skip --no-strict` or `--force`, `--listener-at` can refuse a dump as too old'],
   },
   'skip of a read key': {
     files: ['listeners/operator.ts'],

@@ -21,3 +21,29 @@ export function watchGaining(site: Site, isWatched: (member: Member) => boolean)
     return isGaining
   }
 }
+
+/** A client's request times out after this time. */
+const behindMs = 5000
+/** Almost the whole minute that a client may wait for a lock. */
+const outpacedMs = 50_000
+
+/**
+ * The result names the members whose link is slower than the cluster's writes. Such a link has at most two messages in
+ * flight. Its member has applied entries in every 5 s of the last 50, and was more than 5 s behind after each.
+ */
+export function watchOutpaced(site: Site, maxInFlightMessages: number): () => readonly string[] {
+  const { world, invariants } = site
+  const members = new Map<string, { readonly index: number; readonly sinceMs: number }>()
+  let last = { atMs: Number.NEGATIVE_INFINITY, commitIndex: 0 }
+  return () => {
+    if (maxInFlightMessages <= 2 && world.trueMs >= last.atMs + behindMs) {
+      for (const { id } of invariants.configuration.members) {
+        const [index, before] = [site.memberOf(id)?.node?.appliedIndex('store') ?? 0, members.get(id)]
+        const isOutpaced = before !== undefined && before.index < index && index < last.commitIndex
+        members.set(id, { index, sinceMs: isOutpaced ? before.sinceMs : world.trueMs })
+      }
+      last = { atMs: world.trueMs, commitIndex: invariants.commitIndex }
+    }
+    return [...members].flatMap(([id, { sinceMs }]) => (last.atMs - sinceMs >= outpacedMs ? [id] : []))
+  }
+}

@@ -8,7 +8,7 @@ import { Customers } from './erasure/customers.ts'
 import type { Excuse } from './exemptions.ts'
 import { Fleet } from './fleet/fleet.ts'
 import { writeOldData } from './floor/old-data.ts'
-import { watchGaining } from './gaining.ts'
+import { watchGaining, watchOutpaced } from './gaining.ts'
 import { findUnlinearizable } from './history/linearizability.ts'
 import { Deviation } from './instances/deviation.ts'
 import { Inspector } from './instances/inspector.ts'
@@ -148,7 +148,8 @@ class Simulation {
     this.#releases?.complete(core, this.#boundMs * this.#world.pace)
     this.#deviation?.complete(core, this.#boundMs * this.#world.pace)
     const isGaining = watchGaining(this.#site, ({ role }) => role !== 'voter')
-    this.#coordination?.complete(core, isGaining)
+    const outpaced = watchOutpaced(this.#site, this.#profile.raft.maxInFlightMessages)
+    this.#coordination?.complete(core, { isGaining, outpaced })
     this.#probeBehindBridge(core)
     let unproved = core.length
     for (const member of core) {

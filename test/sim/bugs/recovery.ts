@@ -8,7 +8,6 @@ const [keeping, recover, replay] = ['keeping', 'recover', 'replay'].map((name) =
   string,
 ]
 const fromDirectory = 'server/recovery/backups/saved-log.ts'
-const histories = 'server/recovery/backups/histories.ts'
 const hooksReplay = 'server/delivery/loop/replay.ts'
 const restoration = 'server/delivery/snapshots/restoration.ts'
 const namedPosition = 'server/delivery/listener/named-position.ts'
@@ -34,8 +33,8 @@ export const recoveryBugs: readonly PlantedBug[] = [
     bug(
       'a directory ends at a gap in silence',
       fromDirectory,
-      'if (point === null) await refuseLaterFiles(',
-      'if (false) await refuseLaterFiles(',
+      'if (point === null) refuseLaterFiles(',
+      'if (false) refuseLaterFiles(',
     ),
   ),
   afterTotalLoss(
@@ -79,13 +78,23 @@ export const recoveryBugs: readonly PlantedBug[] = [
     directed: 'test/sim/worst-day/slow/scripted.test.ts: a time finds its log',
   },
   {
-    ...bug('a directory is refused for a finished drill', histories, '= 3 * 3_600_000', '= 3 * 24 * 3_600_000'),
+    ...bug(
+      'a directory gives a later cluster for an earlier time',
+      fromDirectory,
+      'historiesBy(directory, untilMs)',
+      'directory.histories',
+    ),
     needsWorstDay: true,
-    directed: 'test/sim/worst-day/slow/accounts.test.ts: a drill that has run beside production',
+    directed: 'test/sim/worst-day/slow/accounts.test.ts: a cluster that was restored needs no index',
   },
   ...onWorstDays(
     // A restore accounts for all that it is given.
-    bug('a directory gives the history of a drill', fromDirectory, 'if (rivals.length === 1) return', 'return'),
+    bug(
+      'a directory gives the history of a drill',
+      fromDirectory,
+      'if (late === undefined) return chosen',
+      'return chosen',
+    ),
     bug(
       'a directory loses its renamed log files',
       'server/recovery/backups/given-files.ts',
@@ -100,7 +109,12 @@ export const recoveryBugs: readonly PlantedBug[] = [
     ),
     bug('a directory names no unused file', fromDirectory, 'filesBeyond(directory, chain.end)', '[]'),
     bug('a directory names no other history', 'server/recovery/choice.ts', 'others.map((each)', '[].map((each)'),
-    bug('a directory is refused for histories that took turns', histories, 'beganMs < timestampMs && ', ''),
+    bug(
+      'a directory is refused for histories that took turns',
+      fromDirectory,
+      ' && end.timestampMs > Number(chosen.beganMs)',
+      '',
+    ),
     bug(
       'going back runs again with the same name',
       'server/recovery/named-command.ts',

@@ -28,6 +28,12 @@ const perJobMs = 2000
 /** A job with steps has up to four attempts, three children and two pauses. */
 const perFlowMs = 20_000
 
+/** See gaining.ts. */
+interface Lags {
+  readonly isGaining: () => boolean
+  readonly outpaced: () => readonly string[]
+}
+
 export class Coordination {
   readonly beliefs: Beliefs
   readonly faults: SessionFaults
@@ -63,11 +69,11 @@ export class Coordination {
     for (const { clock } of members) clock.jump(epochMs + world.trueMs - clock.unixMs)
   }
 
-  /** Runs the world until the work is complete. `core` are the healthy members. For `isGaining`, see gaining.ts. */
-  complete(core: readonly Member[], isGaining: () => boolean): void {
+  /** Runs the world until the work is complete. `core` are the healthy members. */
+  complete(core: readonly Member[], lags: Lags): void {
     const { model } = this.#stage
     this.#applications.hosts = core
-    if (core[0] !== undefined) this.#completeWork(core[0], isGaining)
+    if (core[0] !== undefined) this.#completeWork(core[0], lags)
     this.#applications.hosts = []
     this.#await('sessions of dead processes end', boundMs, () => [
       ...model.sessions,
@@ -75,13 +81,17 @@ export class Coordination {
     ])
   }
 
-  #completeWork(member: Member, isGaining: () => boolean): void {
-    const { model } = this.#stage
+  #completeWork(member: Member, { isGaining, outpaced }: Lags): void {
+    const { model, world } = this.#stage
     const { timestampMs } = model.now
     const send = (command: TableCommand) => void this.#stage.propose(member, [storeCommand(command)])
     const wantedLocks = () => {
       const { all } = this.#applications
       const wanted = lockNames.filter((lock) => all.length === 0 || all.some(({ served }) => !served.has(lock)))
+      const slow = outpaced()
+      const waiting = all.filter(({ served }) => lockNames.some((lock) => !served.has(lock)))
+      if (waiting.length > 0 && waiting.every(({ member }) => slow.includes(member.id)) && world.excuse('slow link'))
+        return []
       return wanted.map((lock) => model.locks.holderOf(lock) ?? lock)
     }
     this.#await('every lock is granted', boundMs, wantedLocks, isGaining)

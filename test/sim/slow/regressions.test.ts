@@ -13,6 +13,7 @@ import { leader } from '../../tools/raft/kit/roles.ts'
 import { TestNode } from '../../tools/raft/kit/test-node.ts'
 import { newest, set } from '../../tools/store/driven-store.ts'
 import { textOf } from '../../tools/store/store-kit.ts'
+import { watchOutpaced } from '../gaining.ts'
 import { Invariants } from '../invariants/invariants.ts'
 import { differenceOf, ReferenceStore } from '../invariants/reference-store.ts'
 import type { Member } from '../member.ts'
@@ -129,9 +130,9 @@ test('a log may stay long after a large snapshot, until it has grown by the size
   })
 })
 
-// Seed 464705516 fails "every lock is granted". A link carried five entries a second to a voter, and the cluster wrote
-// as many. That voter's client could open no session for 90 s. See "Availability" in docs/reference/limits.md.
-test('known failure: a voter whose link carries no more than the cluster writes opens no session until the writes end', () => {
+// A limit: see "Availability" in docs/reference/limits.md. The link carries five entries a second, and the cluster
+// writes as many. The simulator excuses the missing locks of that voter's clients, and no others.
+test('a voter whose link carries no more than the cluster writes opens no session until the writes end', () => {
   const calm = calmProfile(3)
   return Scene.play({ ...calm, raft: { ...calm.raft, maxInFlightMessages: 1, maxMessageBytes: 1 } }, (scene) => {
     const leader = scene.untilManaged()
@@ -144,13 +145,24 @@ test('known failure: a voter whose link carries no more than the cluster writes 
       if (isWriting) scene.world.after(scene.world.nature, 200, write)
     }
     write()
-    scene.run(60_000)
+    const [outpaced, withWideWindow] = [watchOutpaced(scene, 1), watchOutpaced(scene, 64)]
+    const excusedAfter = (seconds: number) => {
+      for (let left = seconds; left > 0; left--) {
+        outpaced()
+        assert.deepEqual(withWideWindow(), [])
+        scene.run(1000)
+      }
+      return outpaced()
+    }
+    assert.deepEqual(excusedAfter(45), [])
+    assert.deepEqual(excusedAfter(15), [slow.id])
     const open = ({ node }: Member, id: string) => scene.result(node?.sessions.open(id, null, 5000)).ok
     assert.throws(() => open(slow, 'first'), ProposalError)
     assert.ok(open(other, 'second'))
     isWriting = false
     scene.until('the voter has caught up', () => slow.isAt(scene.invariants.commitIndex))
     assert.ok(open(slow, 'third'))
+    assert.deepEqual(excusedAfter(10), [])
   })
 })
 

@@ -26,6 +26,12 @@ export async function ready(cluster: ClusterProcesses, id: string): Promise<void
   await cluster.caughtUp(id)
 }
 
+/** The settings for a node whose clock is wrong by this much. */
+export function movedClock(byMs: number) {
+  const program = `const { now } = Date; Date.now = () => now() + ${byMs}`
+  return { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(program)}` }
+}
+
 export async function namesIn(directory: string, ending: '.snapshot' | '.log'): Promise<string[]> {
   return (await readdir(directory)).filter((name) => name.endsWith(ending)).sort()
 }

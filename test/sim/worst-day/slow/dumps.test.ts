@@ -86,14 +86,16 @@ test('a dump fits a backup that was taken while a command blocked delivery, if t
     { probing },
   ))
 
-test('a dump fits although its command had left the log when the next one was skipped', () =>
+test('a dump fits although its command had left the log before a strict skip of the next one', () =>
   play(
     'listeners with a timestamp',
     (stage) => {
       const { day, traffic, disasters } = stage
       const { position } = day.first.app
       while (day.hosts.some(({ node }) => (node?.status().firstIndex ?? 0) <= position + 1)) traffic.lock()
-      traffic.skip()
+      const index = traffic.commit({ kind: 'json', payload: Buffer.from(poison) })
+      day.until('every listener refuses the command', () => day.hosts.every(({ app }) => app.refused === index))
+      day.result(day.node.skip(index, 'strict', timeoutMs))
       const backup = traffic.backUp()
       disasters.stop('none', true)
       tryDump(stage, backup, position)
@@ -101,8 +103,8 @@ test('a dump fits although its command had left the log when the next one was sk
     { probing, isCompacting: true },
   ))
 
-// The dump lacks nothing, so it should fit. See "Restores" in docs/reference/limits.md.
-test('known failure: a dump whose command left the log is refused if the skipping node delivered the next one', () =>
+// The dump lacks nothing, but the backup cannot show that. See "Restores" in docs/reference/limits.md.
+test('a dump whose command left the log is refused after a skip that a strict one would have refused', () =>
   play(
     'listeners with a timestamp',
     (stage) => {
@@ -112,6 +114,7 @@ test('known failure: a dump whose command left the log is refused if the skippin
       for (const { app } of day.others) app.isDown = true
       const { index } = traffic.order()
       day.until('the first listener takes the command', () => day.node.status().listener?.position === index)
+      assert.throws(() => day.result(day.node.skip(index, 'strict', timeoutMs)), /has applied it/)
       day.result(day.node.skip(index, 'plain', timeoutMs))
       // The operator makes the databases equal again.
       day.first.app.load(rows)

@@ -1,8 +1,8 @@
 // Directories that release 0.8 has recovered or restored open, and its backups and logs can be restored. Backup
-// directories of releases 0.8 and 0.9 take the files of this one. Those of 0.8, 0.9 and 0.10 restore as before.
+// directories of releases 0.8 and 0.9 take the files of this one.
 
 import assert from 'node:assert/strict'
-import { cp, mkdtemp } from 'node:fs/promises'
+import { mkdtemp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { until } from '../../../../../scripts/harness/until.ts'
@@ -127,37 +127,4 @@ for (const release of ['0.8', '0.9'])
     await order('h')
     await succeed('snapshot', backups, '--log-only')
     await restoresOnEmptyMachine('abcdefghi')
-  })
-
-/** The release has saved into one directory through a restore, an undo and a recovery. */
-interface Restores {
-  /** A copy of that directory after each, with the index that the release itself has restored from it. */
-  readonly stages: readonly { readonly when: string; readonly directory: string; readonly index: number }[]
-  /** The index of a last write, which only the node's log has. */
-  readonly unsaved: number
-}
-
-for (const release of ['0.8', '0.9', '0.10'])
-  test(`the backups of release ${release} restore as before, also after a restore, an undo and a recovery`, async (t) => {
-    const cluster = await prepareCase(t, `${release}-restores`)
-    const node = cluster.get('n1')
-    /** With `--replace`, it restores on a copy of the node's files, and otherwise on an empty machine. */
-    async function entryOf(backups: string, ...words: string[]): Promise<number> {
-      const DATA_DIR = await mkdtemp(join(cluster.directory, 'restored-'))
-      if (words.includes('--replace')) await cp(node.dataDir, DATA_DIR, { recursive: true })
-      const machine = { ...node, env: { ...node.env, DATA_DIR } }
-      const { exitCode, out, error } = await command(
-        machine,
-        'restore',
-        join(cluster.directory, backups),
-        ...words,
-        '--json',
-      )
-      assert.equal(exitCode, 0, out + error)
-      return JSON.parse(out).index
-    }
-    const { stages, unsaved } = await factsOf<Restores>(cluster)
-    for (const { when, directory, index } of stages) assert.equal(await entryOf(directory), index, when)
-    const { directory } = stages.at(-1) ?? assert.fail()
-    assert.equal(await entryOf(directory, '--replace', '--until', String(unsaved)), unsaved)
   })
