@@ -30,6 +30,7 @@ x-node: &node
     interval: 30s
     timeout: 10s
 
+# A node without data founds no cluster while it sees backups in /backups.
 services:
   n1:
     <<: *node

@@ -3,10 +3,11 @@
 #
 # In a manifest of your own, each node needs a fixed NODE_ID, a stable address, its own persistent volume, and at least
 # 512 MiB of memory. Make `raft-sidecar run` the container's first process, so that the node receives SIGTERM. Take the
-# probes from below, and give a node beside your application no readiness probe.
+# probes from below, and give a node beside your application no readiness probe. Set MEMBERS only to found the cluster.
 
 # Each Pod gets an address that stays when the Pod is replaced. The name of a Pod itself keeps its old address for up
-# to 30 s, which is longer than a session lasts. The last two Services are for a cluster of five.
+# to 30 s, which is longer than a session lasts. The last two Services are for a cluster of five. A node listens for
+# its peers at only one of its Pod's addresses, which may be of either family.
 apiVersion: v1
 kind: List
 items:
@@ -16,6 +17,7 @@ items:
     spec:
       selector: { statefulset.kubernetes.io/pod-name: raft-sidecar-0 }
       publishNotReadyAddresses: true
+      ipFamilyPolicy: PreferDualStack
       ports: [{ name: peers, port: 4000 }, { name: api, port: 4001 }]
   - apiVersion: v1
     kind: Service
@@ -23,6 +25,7 @@ items:
     spec:
       selector: { statefulset.kubernetes.io/pod-name: raft-sidecar-1 }
       publishNotReadyAddresses: true
+      ipFamilyPolicy: PreferDualStack
       ports: [{ name: peers, port: 4000 }, { name: api, port: 4001 }]
   - apiVersion: v1
     kind: Service
@@ -30,6 +33,7 @@ items:
     spec:
       selector: { statefulset.kubernetes.io/pod-name: raft-sidecar-2 }
       publishNotReadyAddresses: true
+      ipFamilyPolicy: PreferDualStack
       ports: [{ name: peers, port: 4000 }, { name: api, port: 4001 }]
   - apiVersion: v1
     kind: Service
@@ -37,6 +41,7 @@ items:
     spec:
       selector: { statefulset.kubernetes.io/pod-name: raft-sidecar-3 }
       publishNotReadyAddresses: true
+      ipFamilyPolicy: PreferDualStack
       ports: [{ name: peers, port: 4000 }, { name: api, port: 4001 }]
   - apiVersion: v1
     kind: Service
@@ -44,6 +49,7 @@ items:
     spec:
       selector: { statefulset.kubernetes.io/pod-name: raft-sidecar-4 }
       publishNotReadyAddresses: true
+      ipFamilyPolicy: PreferDualStack
       ports: [{ name: peers, port: 4000 }, { name: api, port: 4001 }]
 ---
 # Lists all Pods, for example for Prometheus.
@@ -76,7 +82,7 @@ metadata:
   name: raft-sidecar
 spec:
   serviceName: raft-sidecar
-  # MEMBERS below must list each Pod. To grow to five nodes, which need five machines, change both and apply this file.
+  # JOIN below must list each Pod. To grow to five nodes, which need five machines, change both and apply this file.
   # A node that you have removed from the cluster keeps exiting with code 77. Lower this number if its Pod is the last
   # one, or empty the node so that it joins again.
   replicas: 3
@@ -110,10 +116,12 @@ spec:
         - name: raft-sidecar
           image: registry.example.com/raft-sidecar:VERSION
           # While restore.yaml is applied, a new Pod only waits. Commands in it then have the node's volume and settings.
+          # While the ConfigMap raft-sidecar-founding exists, a new Pod may found an empty cluster of the nodes in JOIN.
           command:
             - sh
             - -c
             - |
+              [ -z "$FOUND_CLUSTER" ] || export MEMBERS="$(echo "$JOIN" | sed -E 's/([^,:]+):/\1=&/g')" JOIN=
               [ -n "$HOLD_NODE" ] || exec raft-sidecar run
               echo 'This node waits for a restore. To start it, delete the ConfigMap raft-sidecar-restore and this Pod.'
               trap 'exit 0' TERM
@@ -122,8 +130,12 @@ spec:
             - name: NODE_ID
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
-            - name: MEMBERS
-              value: raft-sidecar-0=raft-sidecar-0:4000,raft-sidecar-1=raft-sidecar-1:4000,raft-sidecar-2=raft-sidecar-2:4000
+            # A Pod cannot see the backups. With MEMBERS, the nodes would begin empty after the loss of all volumes.
+            - name: JOIN
+              value: raft-sidecar-0:4000,raft-sidecar-1:4000,raft-sidecar-2:4000
+            # Inside the Pod, this name is the Pod's own address. For the other nodes, it is the Pod's Service.
+            - name: PEER_LISTEN
+              value: $(NODE_ID):4000
             # The root of the volume belongs to root, and may hold lost+found.
             - name: DATA_DIR
               value: /data/node
@@ -132,6 +144,9 @@ spec:
             - name: HOLD_NODE
               valueFrom:
                 configMapKeyRef: { name: raft-sidecar-restore, key: HOLD_NODE, optional: true }
+            - name: FOUND_CLUSTER
+              valueFrom:
+                configMapKeyRef: { name: raft-sidecar-founding, key: FOUND_CLUSTER, optional: true }
           # PEER_SECRET, API_TOKEN and APP_SECRET.
           envFrom:
             - secretRef: { name: raft-sidecar }

@@ -25,8 +25,10 @@ export interface SearchOptions {
   readonly members: Configuration | null
   /** After `reset`, the node asks the nodes in `members`, but takes no part in a founding. */
   readonly wasReset?: boolean
-  /** This machine has backups of the service, or may have some. The node then behaves as after `reset`. */
-  readonly backups?: { readonly state: 'found' | 'unknown'; readonly service: string } | null
+  /** `place` has backups of this node's cluster, or may have some. The node then behaves as after `reset`. */
+  readonly backups?: { readonly state: 'found' | 'unknown'; readonly place: string; readonly advice: string } | null
+  /** What an operator can do when no node in JOIN has a cluster. */
+  readonly joinAdvice?: string
   /** No other node can know the port of this one, so there is no call to listen for before a founding. */
   readonly isUnreachable?: boolean
   /** Addresses of nodes in an existing cluster, for a node without `members`. */
@@ -335,7 +337,7 @@ export class ClusterSearch {
 
 /** Returns what the node waits for, and a sentence that explains it. */
 function describe(
-  { members, wasReset, backups }: SearchOptions,
+  { members, wasReset, backups, joinAdvice }: SearchOptions,
   obstacles: readonly FoundingObstacle[],
 ): [places: string, sentence: string] {
   const places = obstacles.map(({ place }) => place).join(', ')
@@ -345,17 +347,15 @@ function describe(
     const advice = `If no node has the data any more, ${undoSteps} Without such files, restore a backup`
     return [places, `This node was reset, so it waits for a node that has a cluster: ${answers}. ${advice}`]
   }
-  if (members === null) return [places, `Waiting for a node in JOIN that has a cluster: ${details}`]
+  if (members === null) {
+    const waits = `Waiting for a node in JOIN that has a cluster: ${details}`
+    return [places, joinAdvice === undefined ? waits : `${waits}. ${joinAdvice}`]
+  }
   if (backups) {
-    const install = `raft-sidecar-install ${backups.service}`
-    const directory = `/var/lib/raft-sidecar-backups/${backups.service}`
+    const { state, place, advice } = backups
+    const finding = `${state === 'found' ? 'but' : 'and cannot tell whether'} ${place} has backups`
     const waits = `so it founds no cluster, and waits for a node that has one: ${answers}`
-    const restore = `If no node has the data any more, run \`raft-sidecar cluster restore\`. Without a cluster.yaml, run \`${install} --restore ${directory}\` on the machine with the newest files there`
-    const begin = `To begin without that data, run \`${install} --begin-empty\` on each machine`
-    const mount = `Mount or repair the disk of ${directory}, and run \`systemctl restart raft-sidecar@${backups.service}\``
-    return backups.state === 'found'
-      ? [places, `This node has no data, but its machine has backups, ${waits}. ${restore}. ${begin}`]
-      : [places, `This node has no data, and cannot tell whether its machine has backups, ${waits}. ${mount}`]
+    return [places, `This node has no data, ${finding}, ${waits}. ${advice}`]
   }
   if (obstacles.length === 0) return ['the founder', 'Waiting for the first node in MEMBERS to found the cluster']
   const rule = 'A new cluster needs an empty data directory on every node in MEMBERS'

@@ -65,6 +65,24 @@ export async function checkCompose(operator: ContainerOperator): Promise<void> {
     assert.match(await sh('docker compose run --rm -T n1 restore - --replace --dry-run <piped.snapshot'), /dry run/)
   })
 
+  async function loseData(): Promise<string> {
+    await sh('docker compose rm --stop --force n1 n2 n3; docker volume rm containers_{n1,n2,n3}')
+    const lostMs = Date.now()
+    await sh('docker compose up --detach')
+    return await witness.checkNoCluster(3, /\/backups has backups.*"Back up and restore in Compose"/s, lostMs)
+  }
+
+  await stage('after the loss of all data volumes, no node takes a write until the restore', async () => {
+    await witness.checkRestore(
+      3,
+      () => operator.follow(backups),
+      async () => {
+        await loseData()
+        await operator.follow(backups, 2)
+      },
+    )
+  })
+
   await stage('the copy of the backups is enough after the loss of all volumes', async () => {
     await witness.checkRestore(
       3,
@@ -75,6 +93,40 @@ export async function checkCompose(operator: ContainerOperator): Promise<void> {
         await operator.follow(backups, 2)
       },
     )
+  })
+
+  await stage('a recovery from an old directory undoes a restore', async () => {
+    await operator.follow(backups)
+    await cli(0, 'set price later')
+    await sh('docker stop client')
+    for (const node of [1, 2]) await cli(node, 'get price')
+    await operator.follow(backups, 2)
+    await witness.awaitVoters(3)
+    assert.equal(await cli(0, 'get price --timeout 60s'), '"right"')
+    const run = 'docker compose run --rm'
+    const old = (await sh(`docker compose stop; ${run} n2 reset --list`))
+      .match(/old-\w+/g)
+      ?.sort()
+      .at(-1)
+    await sh(`${run} n1 reset; ${run} n3 reset; ${run} n2 recover /data/${old} --replace --accept-loss
+      docker compose up --detach`)
+    await witness.awaitVoters(3)
+    assert.equal(await cli(0, 'get price --timeout 60s'), '"later"')
+  })
+
+  await stage('the advised command begins an empty cluster, and keeps the backups', async () => {
+    const files = async (path: string) => (await sh(`docker compose exec backup ls ${path}`)).split('\n')
+    const advice = await loseData()
+    const before = await files('/backups')
+    await sh(advice.match(/`(docker compose .*?)`/s)?.[1] ?? assert.fail(advice))
+    await witness.awaitVoters(3)
+    await cli(0, 'set price new')
+    const kept = await files('--recursive /backups')
+    assert.deepEqual(
+      before.filter((name) => !kept.includes(name)),
+      [],
+    )
+    assert.doesNotMatch(JSON.stringify((await witness.status()).problems), /began-empty/)
   })
 
   await sh('docker rm --force client; docker compose down --volumes; rm -r backups')

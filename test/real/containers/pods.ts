@@ -12,7 +12,6 @@ import { ContainerWitness, linesOfClient } from './witness.ts'
 const image = 'registry.example.com/raft-sidecar:VERSION'
 const backups = 'Back up and restore in Kubernetes'
 const rollout = 'kubectl rollout status statefulset/raft-sidecar'
-const released = commitOfRelease('0.9.0')
 
 export async function checkPods(operator: ContainerOperator, newBox: (name: string) => Promise<Box>): Promise<void> {
   const sh = (script: string) => operator.sh(script)
@@ -26,14 +25,51 @@ export async function checkPods(operator: ContainerOperator, newBox: (name: stri
     for (const name of ['m1', 'm2', 'm3']) await cluster.add(await newBox(name), [applicationImage])
   })
 
-  await stage('three nodes start', async () => {
+  await stage('three nodes start, and take writes only after the founding', async () => {
     const [build = '', rest = ''] = operator.block('Kubernetes').split(' && docker push $image\n')
     await sh(build)
     await cluster.load([image])
-    console.log((await sh(rest)).match(/^Data.*/m)?.[0])
+    await sh(rest)
+    await untilPasses(() => assert.rejects(cli(0, 'status'), /"Found the cluster"/))
+    await operator.follow('Found the cluster')
+    console.log((await cli(0, 'status --wait')).match(/^Data.*/m)?.[0])
     await witness.awaitVoters(3)
     await cluster.apply(podOfApplication('client'))
     await witness.checkWrites()
+  })
+
+  async function restore(nodes: number, whileHeld = async () => {}): Promise<void> {
+    await operator.follow(backups, 1)
+    const pods = () => sh('kubectl get pods --selector app=raft-sidecar')
+    await untilPasses(async () => assert.equal((await pods()).match(/Running/g)?.length, nodes))
+    await whileHeld()
+    await operator.follow(backups, 2)
+  }
+
+  async function checkAddresses(nodes: readonly number[]): Promise<void> {
+    await untilPasses(async () => {
+      const addresses = (await witness.status()).members.map(({ peerAddress }) => peerAddress)
+      assert.deepEqual(
+        addresses.sort(),
+        nodes.map((node) => `raft-sidecar-${node}:4000`),
+      )
+    })
+  }
+
+  await stage('after the loss of all data volumes, no node takes a write until the restore', async () => {
+    await witness.checkRestore(
+      3,
+      () => operator.follow(backups),
+      async () => {
+        await sh(`kubectl scale statefulset raft-sidecar --replicas 0
+          kubectl delete persistentvolumeclaim/data-raft-sidecar-{0,1,2}`)
+        const lostMs = Date.now()
+        await sh('kubectl scale statefulset raft-sidecar --replicas 3')
+        await witness.checkNoCluster(3, /"Back up and restore in Kubernetes"/, lostMs)
+        await restore(3)
+      },
+    )
+    await checkAddresses([0, 1, 2])
   })
 
   await stage('a killed leader comes back', async () => {
@@ -51,7 +87,7 @@ export async function checkPods(operator: ContainerOperator, newBox: (name: stri
     const attempts = async () => linesOfClient(await sh('kubectl logs worker')).map((line) => line.attempt ?? line)
     await cluster.apply(podOfApplication('worker', 'work'))
     await untilPasses(async () => assert.deepEqual(await attempts(), [1, 1, 1]))
-    await operator.follow('Kubernetes', 1)
+    await operator.follow('Applications in Pods')
     await witness.checkWrites()
     for (const node of [0, 1, 2]) {
       const lines = linesOfClient(await sh(`kubectl logs raft-sidecar-${node} --container application`))
@@ -76,14 +112,15 @@ export async function checkPods(operator: ContainerOperator, newBox: (name: stri
     await sh('kubectl delete persistentvolumeclaim/data-raft-sidecar-1 pod/raft-sidecar-1')
     await untilPasses(() => cli(1, 'status --wait'))
     await witness.awaitVoters(3)
+    await checkAddresses([0, 1, 2])
     await witness.checkWrites()
   })
 
   await stage('the cluster grows to five nodes', async () => {
     for (const name of ['m4', 'm5']) await cluster.add(await newBox(name), [image, applicationImage])
-    const members = [0, 1, 2, 3, 4].map((node) => `raft-sidecar-${node}=raft-sidecar-${node}:4000`).join()
+    const members = [0, 1, 2, 3, 4].map((node) => `raft-sidecar-${node}:4000`).join()
     await sh(
-      `sed -i.three 's/replicas: 3/replicas: 5/; s/value: raft-sidecar-0=.*/value: ${members}/' statefulset.yaml`,
+      `sed -i.three 's/replicas: 3/replicas: 5/; s/value: raft-sidecar-0:.*/value: ${members}/' statefulset.yaml`,
     )
     await sh(`kubectl apply --filename statefulset.yaml\n${rollout}`)
     await witness.awaitVoters(5)
@@ -92,17 +129,11 @@ export async function checkPods(operator: ContainerOperator, newBox: (name: stri
 
   await stage('the Deployment has taken a backup, and a restore returns to the newest one', async () => {
     assert.match(await sh('kubectl logs deployment/raft-sidecar-backup'), /a verified snapshot/)
+    const inVolume = 'kubectl exec raft-sidecar-1 -- env DATA_DIR=/data raft-sidecar reset'
     await witness.checkRestore(
       5,
       () => operator.follow(backups),
-      async () => {
-        await operator.follow(backups, 1)
-        const pods = () => sh('kubectl get pods --selector app=raft-sidecar')
-        await untilPasses(async () => assert.equal((await pods()).match(/Running/g)?.length, 5))
-        const inVolume = 'kubectl exec raft-sidecar-1 -- env DATA_DIR=/data raft-sidecar reset'
-        await assert.rejects(sh(inVolume), /Set DATA_DIR=\/data\/node/)
-        await operator.follow(backups, 2)
-      },
+      () => restore(5, () => assert.rejects(sh(inVolume), /Set DATA_DIR=\/data\/node/)),
     )
   })
 
@@ -113,23 +144,21 @@ export async function checkPods(operator: ContainerOperator, newBox: (name: stri
     await assert.rejects(sh('kubectl wait --for condition=Ready=false pod/raft-sidecar-0 --timeout 35s'), /timed out/)
   })
 
-  await stage('volumes of the manifest of release 0.9 keep their data through an update', async () => {
-    await sh(`kubectl delete --filename statefulset.yaml --filename backups.yaml
-      kubectl delete persistentvolumeclaim --all
-      git -c safe.directory='*' -C '${project}' show ${released}:scripts/containers/statefulset.yaml | kubectl apply --filename -
-      ${rollout}`)
-    await cli(0, 'set release earlier')
-    await sh(`kubectl apply --filename statefulset.yaml.three; ${rollout}`)
-    await witness.awaitVoters(3)
-    for (const node of [0, 1, 2]) assert.equal(await cli(node, 'get release'), '"earlier"')
-    await untilPasses(async () => {
-      const addresses = (await witness.status()).members.map(({ peerAddress }) => peerAddress)
-      assert.deepEqual(
-        addresses.sort(),
-        [0, 1, 2].map((node) => `raft-sidecar-${node}:4000`),
-      )
+  await sh('kubectl delete --filename backups.yaml')
+  for (const release of ['0.12.0', '0.9.0'] as const)
+    await stage(`volumes of the manifest of release ${release} keep their data through an update`, async () => {
+      const manifest = `${commitOfRelease(release)}:scripts/containers/statefulset.yaml`
+      await sh(`kubectl delete --filename statefulset.yaml
+        kubectl delete persistentvolumeclaim --all
+        git -c safe.directory='*' -C '${project}' show ${manifest} | kubectl apply --filename -
+        ${rollout}`)
+      await cli(0, 'set release earlier')
+      await sh(`kubectl apply --filename statefulset.yaml.three; ${rollout}`)
+      await witness.awaitVoters(3)
+      for (const node of [0, 1, 2]) assert.equal(await cli(node, 'get release'), '"earlier"')
+      assert.equal(await sh(`kubectl exec raft-sidecar-0 -- sh -c 'echo "$MEMBERS"'`), '')
+      await checkAddresses([0, 1, 2])
     })
-  })
 }
 
 function podOfApplication(name: string, ...args: readonly string[]): object {

@@ -24,8 +24,8 @@ export function linesOfClient(log: string): readonly Line[] {
 
 export class ContainerWitness {
   readonly #access: Access
-  /** The time from a backup to the end of its restore. Writes in it may fail or be lost. */
-  #excused = { fromMs: 0, toMs: 0 }
+  /** The times from a backup to the end of its restore. Writes in them may fail or be lost. */
+  readonly #excused: { readonly fromMs: number; readonly toMs: number }[] = []
   #checkedMs = 0
 
   constructor(access: Access) {
@@ -50,7 +50,7 @@ export class ContainerWitness {
     const lines = await untilPasses(async () => {
       const all = linesOfClient(await this.#access.clientLog())
       assert.ok(Number(all.findLast(({ key }) => key)?.atMs) > nowMs, 'the client writes')
-      return all.filter(({ atMs }) => atMs < this.#excused.fromMs || atMs > this.#excused.toMs)
+      return all.filter(({ atMs }) => this.#excused.every(({ fromMs, toMs }) => atMs < fromMs || atMs > toMs))
     })
     assert.deepEqual(
       lines.filter(({ failure }) => failure),
@@ -70,18 +70,40 @@ export class ContainerWitness {
     this.#checkedMs = nowMs
   }
 
-  /** The restore must bring back every write before the backup, and undo one after it. */
+  /** Each node waits, and no write has succeeded since `lostMs`. Returns the advice of the first node. */
+  async checkNoCluster(nodes: number, reason: RegExp, lostMs: number): Promise<string> {
+    const { cli, clientLog } = this.#access
+    const refusalOf = (node: number, words: string) => cli(node, words).then((output) => assert.fail(output), String)
+    for (let node = 0; node < nodes; node++)
+      await untilPasses(async () => {
+        const refusal = await refusalOf(node, 'status')
+        assert.match(refusal, reason)
+        assert.equal(refusal.match(/it only joins an existing|it has no cluster either/g)?.length, nodes - 1, refusal)
+      })
+    for (let node = 0; node < nodes; node++)
+      assert.match(await refusalOf(node, 'set price empty --timeout 5s'), /has no cluster yet/)
+    assert.deepEqual(
+      linesOfClient(await clientLog()).filter(({ key, atMs }) => key && atMs > lostMs),
+      [],
+    )
+    return await refusalOf(0, 'status')
+  }
+
+  /** The restore must bring back every write before the backup, undo one after it, and pause a queue. */
   async checkRestore(voters: number, backUp: () => Promise<unknown>, restore: () => Promise<unknown>): Promise<void> {
     const { cli } = this.#access
     await cli(0, 'set price right')
-    const fromMs = this.#excused.fromMs || Date.now()
+    await cli(0, 'queue mails --attempts 3')
+    const fromMs = Date.now()
     await backUp()
     await cli(0, 'set price wrong')
     await restore()
     await this.awaitVoters(voters)
-    this.#excused = { fromMs, toMs: Date.now() }
+    this.#excused.push({ fromMs, toMs: Date.now() })
     const nodes = Array.from({ length: voters }, (_, node) => node)
     for (const node of nodes) assert.equal(await cli(node, 'get price --timeout 60s'), '"right"')
+    assert.match(await cli(0, 'resume'), /mails/)
+    assert.match(await cli(0, 'resume --all'), /^Resumed/)
     await this.checkWrites(nodes)
   }
 }

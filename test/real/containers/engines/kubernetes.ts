@@ -92,7 +92,7 @@ export class Kubernetes {
     await until('containerd', () => machine.sh('ctr version').catch(() => null))
     await this.load([pauseImage, ...images], [machine])
     await machine.serve(`kubelet --config kubelet.json --kubeconfig $KUBECONFIG --node-ip ${addressOf(number)}`)
-    await this.apply(...(await Promise.all(['a', 'b', 'c', 'd'].map((letter) => volumeOn(machine, letter)))))
+    await this.apply(...(await Promise.all([...'abcdefg'].map((letter) => volumeOn(machine, letter)))))
     for (const state of ['create', 'condition=Ready'])
       await this.#box.sh(`kubectl wait --for ${state} node/${machine.name} --timeout 5m`)
     // With another value, it would resize a table of the whole machine.

@@ -43,7 +43,7 @@ export class Container {
   constructor({ network, host, etc, volume, env, memoryBytes }: ContainerOptions, ...command: readonly string[]) {
     const unshare = ['unshare', '--mount', '--cgroup', '--pid', '--fork', '--kill-child', '--mount-proc']
     const shell = ['sh', '-ec', setUp, 'sh', etc, volume, String(memoryBytes ?? '')]
-    const [program, ...rest] = network.on(host, [...unshare, ...shell, process.execPath, ...command])
+    const [program, ...rest] = network.on(host, [...unshare, ...shell, ...command])
     this.#unshare = spawn(program, rest, { cwd: '/', env: { PATH: process.env.PATH, ...env } })
     for (const stream of [this.#unshare.stdout, this.#unshare.stderr]) {
       stream?.on('data', (chunk) => {
@@ -63,6 +63,12 @@ export class Container {
   async says(text: string): Promise<void> {
     await until(text, () => this.output.includes(text) || this.#unshare.exitCode !== null).catch(() => {})
     if (!this.output.includes(text)) throw new Error(`The container has not said ${text}:\n${this.output}`)
+  }
+
+  /** Kills the container, if it still runs. */
+  async close(): Promise<void> {
+    this.#unshare.kill('SIGKILL')
+    await this.ended
   }
 
   async stop(signal: NodeJS.Signals): Promise<number | null> {

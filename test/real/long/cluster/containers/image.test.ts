@@ -6,7 +6,6 @@ import { chmod, chown, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/pr
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { loadAll } from 'js-yaml'
 import { project } from '../../../../../scripts/build/compile.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { writeArchive } from '../../../../../scripts/package/archive.ts'
@@ -15,24 +14,9 @@ import { reserveName } from '../../../../../src/server/storage/disk/space.ts'
 import { temporaryDirectory } from '../../../../tools/apps/temporary-directory.ts'
 import { licensedNode } from '../../../../tools/licensed-node.ts'
 import { Buildah, type Settings, whyNoBuildah } from './buildah.ts'
+import { type PodContainer, podOf, variablesOf } from './manifests.ts'
 
 process.env.PATH += ':/usr/sbin:/sbin'
-
-interface PodContainer {
-  readonly env: readonly { readonly name: string; readonly value?: string }[]
-  readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[]
-  readonly lifecycle?: { readonly preStop: { readonly exec: { readonly command: readonly string[] } } }
-}
-
-interface Pod {
-  readonly terminationGracePeriodSeconds: number
-  readonly containers: readonly [PodContainer, PodContainer]
-}
-
-function podOf(file: string): Pod {
-  const documents = loadAll(readFileSync(join(project, 'scripts/containers', file), 'utf8'))
-  return (documents.at(-1) as { spec: { template: { spec: Pod } } }).spec.template.spec
-}
 
 const pod = podOf('statefulset.yaml')
 const patch = podOf('application.yaml')
@@ -94,7 +78,7 @@ test('the image that Buildah builds from the Dockerfile runs a node', { skip: wh
   const cli = async (settings: Settings, ...words: readonly string[]) =>
     (await buildah.run(settings, 'raft-sidecar', ...words, '--timeout=60s')).stdout
   const settingsOf = (...parts: readonly PodContainer[]) => ({
-    env: Object.fromEntries(parts.flatMap(({ env }) => env).map(({ name, value = '' }) => [name, value])),
+    env: variablesOf('n1', ...parts),
     volumes: parts
       .flatMap((part) => part.volumeMounts)
       .map(({ name, mountPath }) => `${directory}/${name}:${mountPath}`),
@@ -108,7 +92,9 @@ test('the image that Buildah builds from the Dockerfile runs a node', { skip: wh
   await writeFile(join(secret, 'API_TOKEN'), token)
   await writeFile(join(secret, 'tokens'), `application application ${token}`)
   const { env, volumes } = settingsOf(pod.containers[0], patch.containers[0])
-  const inPod = { env: { ...env, ...alone }, volumes }
+  // The name of a Pod has no address here. inside.ts runs Pods that listen at their names.
+  const { JOIN: _, PEER_LISTEN: __, ...rest } = env
+  const inPod = { env: { ...rest, ...alone }, volumes }
 
   await t.test('the application in a Pod finds its node and its token', () =>
     withNode(inPod, '127.0.0.1', async () => {
@@ -126,7 +112,7 @@ test('the image that Buildah builds from the Dockerfile runs a node', { skip: wh
     assert.deepEqual([program, seconds, pod.terminationGracePeriodSeconds], ['sleep', '30', 30 + 55])
   })
 
-  await t.test('all ports of a Pod accept IPv6', { skip: !hasIPv6 && 'the kernel has no IPv6' }, async () => {
+  await t.test('all ports of the image accept IPv6', { skip: !hasIPv6 && 'the kernel has no IPv6' }, async () => {
     await buildah.beside('sh', '-c', 'echo 0 >/proc/sys/net/ipv6/conf/lo/disable_ipv6')
     await withNode(inPod, '[::1]', () => buildah.beside('bash', '-c', ': </dev/tcp/::1/4000 </dev/tcp/::1/4001'))
   })
@@ -147,4 +133,20 @@ test('the image that Buildah builds from the Dockerfile runs a node', { skip: wh
       await buildah.run({}, 'sh', '-c', 'test -O /data && ! test -w /opt/*/dist/main.js')
     },
   )
+
+  await t.test('a node without data founds no cluster beside a backup, and says how to go on in Compose', async () => {
+    const backups = await create('backups', user, 0o700)
+    await writeFile(join(backups, '2020-01-01T00-00-00.000Z.snapshot'), '')
+    const settings = { env: alone, volumes: [`${await create('new', user, 0o700)}:/data`, `${backups}:/backups:ro`] }
+    const node = buildah.run(settings, 'sh', '-c', 'echo $$; exec "$@"', 'sh', ...command)
+    let output = ''
+    node.child.stdout?.on('data', (chunk) => {
+      output += chunk
+    })
+    const answer = await until('the node to answer', () =>
+      buildah.beside('curl', '--oauth2-bearer', alone.API_TOKEN, 'http://127.0.0.1:4001/v1/leader').catch(() => null),
+    )
+    await Promise.allSettled([node, buildah.beside('sh', '-c', `kill ${Number.parseInt(output, 10)}`)])
+    assert.match(answer.stdout, /\/backups has backups.*Back up and restore in Compose.*compose restart.*not-founded/)
+  })
 })

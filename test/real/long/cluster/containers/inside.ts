@@ -3,26 +3,28 @@
 
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, openSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { after, describe, test } from 'node:test'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { createClient } from '../../../../../src/js/client/client.ts'
 import { patient } from '../../../../tools/cluster/scenarios/actor-messages.ts'
 import { type Host, Network } from '../../../faults/site/network.ts'
 import { Container, childrenOf, volumePath } from './container.ts'
+import { podOf, variablesOf } from './manifests.ts'
 
 const [applicationProgram = '', sidecarProgram = ''] = process.argv.slice(2)
 const MiB = 1024 * 1024
 const token = 'a-token-for-these-tests'
 const secret = execFileSync(process.execPath, [sidecarProgram, 'secret'], { encoding: 'utf8' }).trim()
 const ids = ['n1', 'n2', 'n3']
+const pods = [0, 1, 2].map((at) => `raft-sidecar-${at}`)
 // It also mounts an empty /run, which ends with this process.
 const network = new Network()
 const etc = '/run/etc'
 mkdirSync(etc)
 writeFileSync(`${etc}/nsswitch.conf`, 'hosts: files\n')
 
-const hosts = new Map([...ids, 'n4', 'app', 'alone'].map((id, at) => [id, { id, subnet: `10.77.${at}` }]))
+const hosts = new Map([...ids, 'n4', 'app', 'alone', ...pods].map((id, at) => [id, { id, subnet: `10.77.${at}` }]))
 const addresses = new Map<string, string>()
 const running = new Map<string, Container>()
 const hostOf = (id: string) => hosts.get(id) as Host
@@ -40,7 +42,15 @@ function publishNames(names: readonly string[]): void {
 function start(id: string, env: Record<string, string>, command: readonly string[], memoryBytes?: number): Container {
   const volume = `/run/volumes/${env.NODE_ID ?? id}`
   mkdirSync(volume, { recursive: true })
-  return new Container({ network, host: hostOf(id), etc, volume, env, memoryBytes }, ...command)
+  return new Container({ network, host: hostOf(id), etc, volume, env, memoryBytes }, process.execPath, ...command)
+}
+
+const common = {
+  PEER_SECRET: secret,
+  API_TOKEN: token,
+  STATUS_LISTEN: '0.0.0.0:4002',
+  SEGMENT_BYTES: '2MiB',
+  DISK_RESERVE_BYTES: '1MiB',
 }
 
 function startNode(id: string, env: Record<string, string> = {}, memoryBytes?: number): Container {
@@ -48,12 +58,8 @@ function startNode(id: string, env: Record<string, string> = {}, memoryBytes?: n
     NODE_ID: id,
     MEMBERS: ids.map((each) => `${each}=${each}.raft:4000`).join(','),
     DATA_DIR: volumePath,
-    PEER_SECRET: secret,
-    API_TOKEN: token,
     API_LISTEN: '0.0.0.0:4001',
-    STATUS_LISTEN: '0.0.0.0:4002',
-    SEGMENT_BYTES: '2MiB',
-    DISK_RESERVE_BYTES: '1MiB',
+    ...common,
     // The others listen at their names.
     ...(id === 'n1' && { PEER_LISTEN: '0.0.0.0:4000' }),
   }
@@ -158,6 +164,64 @@ describe('containers', { concurrency: true }, () => {
     test('nodes that get SIGTERM as process 1 end with 0', async () => {
       assert.deepEqual(await Promise.all(ids.map((id) => containerOf(id).stop('SIGTERM'))), [0, 0, 0])
     })
+  })
+
+  test('Pods that have lost all volumes take no write, and a restore brings the data back', async (t) => {
+    const [node] = podOf('statefulset.yaml').containers
+    const [first = ''] = pods
+    const files = '/run/pods'
+    mkdirSync(files)
+    copyFileSync(`${etc}/nsswitch.conf`, `${files}/nsswitch.conf`)
+    writeFileSync(`${files}/hosts`, pods.map((pod) => `${addresses.get(pod)} ${pod}\n`).join(''))
+    writeFileSync(`${files}/raft-sidecar`, `#!/bin/sh\nexec '${process.execPath}' '${sidecarProgram}' "$@"`, {
+      mode: 0o755,
+    })
+    function inPod(pod: string, more = {}, command = node.command ?? []): Container {
+      const volume = `${files}/volumes/${pod}`
+      mkdirSync(volume, { recursive: true })
+      const engine = { KUBERNETES_SERVICE_HOST: 'unused', PATH: `${files}:${process.env.PATH}` }
+      const env = { ...variablesOf(pod, node), ...common, ...engine, DATA_DIR: `${volumePath}/node`, ...more }
+      const container = new Container({ network, host: hostOf(pod), etc: files, volume, env }, ...command)
+      t.after(() => container.close())
+      return container
+    }
+    async function cli(...words: readonly string[]): Promise<void> {
+      const command = inPod(first, {}, ['raft-sidecar', ...words])
+      assert.equal(await command.ended, 0, command.output)
+    }
+    const client = clientOf(...pods)
+    t.after(() => client.close())
+
+    const founded = pods.map((pod) => inPod(pod, { FOUND_CLUSTER: 'true' }))
+    await client.kv.set('order', 'paid', patient)
+    await cli('snapshot', `${files}/backup.snapshot`)
+    for (const pod of founded) await pod.stop('SIGKILL')
+    rmSync(`${files}/volumes`, { recursive: true })
+
+    const empty = pods.map((pod) => inPod(pod))
+    for (const pod of pods) {
+      const refusal = await until(`${pod} to hear both others`, async () => {
+        const headers = { authorization: `Bearer ${token}` }
+        const url = `http://${addresses.get(pod)}:4001/v1/kv/order`
+        const answer = await fetch(url, { method: 'PUT', headers, body: 'lost' }).catch(() => null)
+        const text = (await answer?.text()) ?? ''
+        return (answer?.ok || text.match(/it has no cluster either/g)?.length === 2) && text
+      })
+      assert.match(refusal, /Back up and restore in Kubernetes.*Found the cluster.*not-founded/)
+    }
+
+    await empty[0]?.stop('SIGTERM')
+    await cli('restore', `${files}/backup.snapshot`, '--replace')
+    inPod(first)
+    assert.equal((await client.kv.get('order', patient))?.value, 'paid')
+    const members = await until('all Pods to join', async () => {
+      const { members } = await client.status(patient)
+      return members.length === 3 && members
+    })
+    assert.deepEqual(
+      members.map(({ peerAddress }) => peerAddress).sort(),
+      pods.map((pod) => `${pod}:4000`),
+    )
   })
 
   describe('one node', { concurrency: false }, () => {
