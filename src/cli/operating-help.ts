@@ -91,8 +91,8 @@ otherwise the directory's. After an interruption, the node does not start until
 you repeat the command, or run \`reset --undo\`.
 
 A directory can hold the histories of several clusters, for example after an
-earlier restore. The newest backup by name chooses among them. If two took writes
-at the same time, the command lists them, and --until INDEX chooses.
+earlier restore. The cluster that began last wins. If an earlier one wrote after
+that beginning, the command lists them, and --until INDEX chooses.
 
 A log file may be renamed, if its name still contains its two indexes. The command
 refuses if a file that is encrypted, or lies one folder down, seems to have later
