@@ -81,9 +81,13 @@ export class Traffic {
     this.#change({ op: 'backup', member: 'n1', maxAgeMs: 3_600_000, outcome })
     const host = on ?? day.random.pick(day.hosts.filter(({ isRunning }) => isRunning))
     const node = host.node as RaftNode
+    // A snapshot that waits for a command fails if the delivery does, so no answer gets lost meanwhile.
+    const { lossShare } = host.app
+    host.app.lossShare = 0
     day.result(node.readBarrier('application', timeoutMs))
     const results = day.receiver.hasSnapshots ? resultsOf(day, host) : new Set<number>()
     const opened = day.outcome(node.openBackup())
+    host.app.lossShare = lossShare
     if (opened?.status !== 'fulfilled') return day.fail('backups work', String(opened?.reason))
     const { index, sizeBytes } = opened.value.snapshot
     const bytes = Buffer.alloc(sizeBytes)

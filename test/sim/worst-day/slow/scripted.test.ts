@@ -207,3 +207,15 @@ test('after a plain restore and a recovery, a listener continues from the end of
     traffic.catchUp()
     assert.ok(!day.story.some((what) => what.includes('needs another database')))
   }))
+
+// Seed 809063997, a false alarm: a command followed the barrier, and the simulator lost the application's answer.
+test("the operator's backup works although a command comes after its barrier, while answers get lost", () =>
+  play('machines', ({ day, traffic }) => {
+    const { first, node } = day
+    const openBackup = node.openBackup.bind(node)
+    node.openBackup = () => node.proposeCommitted(traffic.newOrder(), timeoutMs).then(() => openBackup())
+    first.app.lossShare = 1
+    assert.ok(traffic.backUp(first).index >= day.era.positionAt(Number.POSITIVE_INFINITY))
+    assert.equal(first.app.lossShare, 1)
+    first.app.lossShare = 0
+  }))
