@@ -541,8 +541,8 @@ check_tokens() { # [SETTING=VALUE ...]
     chosen=yes
   done
   [ -z "$chosen" ] || return 0
-  # Settings alone do not make a service, because a first attempt that has failed leaves them behind.
-  if [ -e "$env" ] && { [ -e "$(drop_in)" ] || [ -e "$(data_directory)" ] || has_tokens; }; then return; fi
+  # A first attempt that has failed leaves settings behind, and perhaps an empty data directory. That is not a service.
+  if [ -e "$env" ] && { [ -e "$(drop_in)" ] || [ -e "$(data_directory)/metafile" ] || has_tokens; }; then return; fi
   fail "Cannot set up raft-sidecar@$name without tokens, because every user of this machine could do everything. Nothing was changed. Run \`(umask 077 && raft-sidecar token root operator > $name.tokens && raft-sidecar token application application >> $name.tokens)\` once, copy the file to every machine, and add API_TOKENS_FILE=$name.tokens. If the cluster runs already, give its file instead. To run without tokens, add API_TOKENS_FILE= with an empty value"
 }
 

@@ -372,9 +372,10 @@ it(
   'an existing service needs no tokens, but the settings of a failed attempt are not a service',
   onLinux,
   async (t) => {
-    for (const remains of ['raft-sidecar@shop.service.d/credentials.conf', 'data/shop']) {
+    for (const remains of ['raft-sidecar@shop.service.d/credentials.conf', 'data/shop/metafile']) {
       const directory = await temporaryDirectory(t)
       writeFileSync(`${directory}/shop.env`, '')
+      mkdirSync(`${directory}/data/shop`, { recursive: true })
       assert.match(installExactly(directory).stderr, /Cannot set up .* without tokens/)
       mkdirSync(`${directory}/${remains}`, { recursive: true })
       assert.equal(installExactly(directory).status, 0)
