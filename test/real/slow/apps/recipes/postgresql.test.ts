@@ -21,7 +21,7 @@ test('the recipe for PostgreSQL works', { skip: whyNoPostgresql }, async (t) => 
   const emptyDatabase = () => database.query('DELETE FROM comments; UPDATE raft SET position = 0, timestamp = NULL')
 
   await t.test('the commands of the page add one comment, even when they are repeated', async () => {
-    const script = printedBlocks(page, 'sh')[0].replaceAll('http://127.0.0.1:8080', url)
+    const script = (printedBlocks(page, 'sh')[1] ?? assert.fail('No commands')).replaceAll('http://127.0.0.1:8080', url)
     const run = () => promisify(execFile)('bash', ['-ec', script], { env: { PATH: process.env.PATH } })
     for (const _ of [1, 2]) await until(async () => /^{"id":\d+}\[.*"Hello"/.test((await run()).stdout))
     assert.deepEqual(await texts(), ['Hello'])

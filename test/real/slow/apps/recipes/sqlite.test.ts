@@ -2,31 +2,26 @@
 // and repairs it as docs/machines/differences.md says.
 
 import assert from 'node:assert/strict'
-import { mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { execFile } from 'node:child_process'
+import { rm } from 'node:fs/promises'
+import { DatabaseSync } from 'node:sqlite'
 import { type TestContext, test } from 'node:test'
-import Database from 'libsql'
-import { project } from '../../../../../scripts/build/compile.ts'
+import { promisify } from 'node:util'
+import { sidecarProgram } from '../../../../../scripts/build/compile.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
-import { printedBlocks, RecipeCluster } from '../../../../tools/apps/recipes/recipe-cluster.ts'
+import { printedBlocks, RecipeCluster, secret } from '../../../../tools/apps/recipes/recipe-cluster.ts'
+import { fileOf, installStock, stockCommand } from '../../../../tools/apps/recipes/stock.ts'
 
-async function start(t: TestContext, size: number, adapt = (code: string) => code): Promise<RecipeCluster> {
-  const cluster = await RecipeCluster.start(t, size, [process.execPath, 'stock.mjs'])
-  const { directory } = cluster.processes
-  await writeFile(join(directory, 'stock.mjs'), adapt(await readFile(join(project, 'docs/examples/stock.mjs'), 'utf8')))
-  await mkdir(join(directory, 'node_modules'))
-  await symlink(project, join(directory, 'node_modules/raft-sidecar'))
-  await symlink(join(project, 'node_modules/libsql'), join(directory, 'node_modules/libsql'))
+async function start(t: TestContext, size: number): Promise<RecipeCluster> {
+  const cluster = await RecipeCluster.start(t, size, stockCommand)
+  await installStock(cluster)
   for (const id of cluster.ids) cluster.startApplication(id)
   return cluster
 }
 
-const fileOf = ({ processes }: RecipeCluster, id: string) => join(processes.directory, `stock-${id}.db`)
-
 function edit(cluster: RecipeCluster, id: string, sql: string): void {
-  const db = new Database(fileOf(cluster, id), { timeout: 60_000 })
+  using db = new DatabaseSync(fileOf(cluster, id), { timeout: 60_000 })
   db.exec(sql)
-  db.close()
 }
 
 async function wipe(cluster: RecipeCluster, id: string): Promise<void> {
@@ -36,7 +31,7 @@ async function wipe(cluster: RecipeCluster, id: string): Promise<void> {
 }
 
 async function makeDiffer(cluster: RecipeCluster, id: string): Promise<void> {
-  edit(cluster, id, "INSERT INTO stock VALUES ('stray', 1)")
+  edit(cluster, id, "INSERT INTO stock (article, count) VALUES ('stray', 1)")
   await until('a difference', async () => (await cluster.raft.compareInstances()).outcome === 'different')
   await until(`${id} to be set aside`, async () =>
     (await cluster.processes.status(id))?.problems.some(({ name }) => name === 'instance-set-aside'),
@@ -55,10 +50,11 @@ test('the recipe for SQLite answers invalid commands, and undoes a batch whose p
   assert.equal(await cluster.resultOf({ article: 'bolt', by: 7 }), 7)
   for (const command of [null, 'bolt', Buffer.from('bolt'), { article: 'a\0b', by: 1 }, { article: 'bolt', by: 0.5 }])
     assert.equal(await cluster.resultOf(command), 'invalid')
+  assert.equal(await cluster.resultOf({ article: 'bolt', by: 1, user: true }), 'invalid')
   for (const by of [-8, Number.MAX_SAFE_INTEGER])
     assert.equal(await cluster.resultOf({ article: 'bolt', by }), 'out of range')
 
-  edit(cluster, 'n1', "CREATE TRIGGER fail BEFORE INSERT ON raft BEGIN SELECT RAISE(ABORT, 'no position'); END")
+  edit(cluster, 'n1', "CREATE TRIGGER fail BEFORE UPDATE ON raft BEGIN SELECT RAISE(ABORT, 'no position'); END")
   await cluster.raft.propose({ article: 'bolt', by: 1 }, { wait: 'committed' })
   await until('the failure of the batch', () => cluster.errors.includes('no position'))
   await cluster.killApplication('n1')
@@ -68,17 +64,32 @@ test('the recipe for SQLite answers invalid commands, and undoes a batch whose p
   assert.equal(await cluster.resultOf({ article: 'bolt', by: 0 }), 8)
 })
 
-test('the statements of the recipe for SQLite return plain rows, and bind booleans and null', async (t) => {
-  const result = "[setCount('yes', true), setCount('no', false), getCount('yes'), getCount('no'), getCount(null)]"
-  const cluster = await start(t, 1, (code) => code.replace('return count', `return ${result}`))
-  assert.deepEqual(await cluster.resultOf({ article: 'bolt', by: 7 }), [[], [], [{ count: 1 }], [{ count: 0 }], []])
+test('the recipe for SQLite passes check-hooks', async (t) => {
+  // The applications run without their nodes, because the check sends commands of its own.
+  const cluster = await RecipeCluster.start(t, 2, stockCommand)
+  await installStock(cluster)
+  for (const id of cluster.ids) await cluster.processes.kill(id)
+  const [one, other] = cluster.ids.map((id) => `http://127.0.0.1:${cluster.get(id).port}/raft`)
+  for (const id of cluster.ids) cluster.startApplication(id)
+  for (const url of [one, other]) await until('the hooks', () => fetch(`${url}/position`).catch(() => null))
+  const options = ['--secret', secret, '--command', '{"article":"bolt","by":1}', '--timeout-ms', '60000']
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    sidecarProgram,
+    'check-hooks',
+    one,
+    '--peer',
+    other,
+    ...options,
+  ]).catch((error) => assert.fail(error.stdout + error.stderr))
+  const lines = stdout.trim().split('\n').slice(1, -1)
+  assert.match(lines.filter((line) => !line.startsWith('ok ')).join('\n'), /^skipped +leadership: .*$/)
 })
 
 test('the recipe for SQLite continues after another program has held the write lock', async (t) => {
   const cluster = await start(t, 1)
   assert.equal(await cluster.resultOf({ article: 'bolt', by: 7 }), 7)
-  const other = new Database(fileOf(cluster, 'n1'))
-  other.exec("BEGIN IMMEDIATE; INSERT INTO stock VALUES ('nut', 1)")
+  const other = new DatabaseSync(fileOf(cluster, 'n1'))
+  other.exec("BEGIN IMMEDIATE; INSERT INTO stock (article, count) VALUES ('nut', 1)")
   const result = cluster.resultOf({ article: 'bolt', by: 1 })
   await until('the failure of the batch', () => cluster.errors.includes('database is locked'))
   other.exec('COMMIT')
@@ -121,7 +132,7 @@ test('the commands of the manual fill three instances, and repair the one that d
   const cluster = await start(t, 3)
   await cluster.resultOf({ article: 'nut', by: 1 })
   await cluster.assertEqualInstances()
-  await cluster.runShell(printedBlocks('docs/webhooks/databases.md', 'sh')[1] ?? assert.fail('No commands for SQLite'))
+  await cluster.runShell(printedBlocks('docs/webhooks/databases.md', 'sh')[0])
   assert.equal(await cluster.resultOf({ article: 'bolt', by: 0 }), 7)
 
   await cluster.processes.caughtUp('n3')
