@@ -1,19 +1,21 @@
 // How far the application is. `position` is the last command that it has. `appliedIndex` is the last entry of any kind
 // up to which nothing is left to deliver. A position that the application reports takes precedence over both.
 
-import type { DeliveryEvents } from '../../node/ports.ts'
+import type { DeliveryEvents, DeliverySource } from '../../node/ports.ts'
 import type { Entry } from '../../raft/entry.ts'
 import type { CursorSaver } from '../shared/cursor.ts'
 
 /** Tracks how far this node's application has applied the log. */
 export class ApplicationPosition {
   readonly #highest: CursorSaver
+  readonly #source: DeliverySource
   readonly #events: DeliveryEvents
   #appliedIndex = 0
   #position = 0
 
-  constructor(highest: CursorSaver, events: DeliveryEvents) {
+  constructor(highest: CursorSaver, source: DeliverySource, events: DeliveryEvents) {
     this.#highest = highest
+    this.#source = source
     this.#events = events
   }
 
@@ -86,6 +88,9 @@ export class ApplicationPosition {
   #move(appliedIndex: number, position: number): void {
     this.#appliedIndex = appliedIndex
     this.#position = position
-    if (position > this.#highest.position) this.#highest.note(position)
+    const { kept, beginning } = this.#source
+    // A restore has given that position up. It may be from another history, which lacks the kept commands.
+    const isGivenUp = kept !== null && kept.through < position && position <= beginning.index
+    if (position > this.#highest.position && !isGivenUp) this.#highest.note(position)
   }
 }

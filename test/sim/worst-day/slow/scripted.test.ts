@@ -219,3 +219,16 @@ test("the operator's backup works although a command comes after its barrier, wh
     assert.equal(first.app.lossShare, 1)
     first.app.lossShare = 0
   }))
+
+test('a kept command can be skipped, although the application first names a position that the restore gave up', () =>
+  play('hooks', ({ day, traffic, disasters }) => {
+    const { app } = day.first
+    traffic.backUp()
+    const [index = 0, until = 0] = Array.from({ length: 3 }, () => traffic.order().index)
+    disasters.restoreUntil(disasters.stop('none', true), until)
+    assert.ok(app.position > until)
+    app.failsOn = index
+    day.first.start()
+    day.until('the status names it', () => obstacleOf(day.first)?.includes(`skip ${index}`) === true)
+    assert.deepEqual(day.result(day.node.skip(index, 'strict', timeoutMs)).applications, { n1: 'waiting' })
+  }))
