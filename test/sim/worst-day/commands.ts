@@ -25,6 +25,8 @@ export interface Place {
   readonly incarnation: string
   readonly unixMs: number
   readonly keepAs?: KeepAs
+  /** Whether a restore begins with paused queues and schedules. */
+  readonly isPaused?: boolean
 }
 
 /** `--keep-as` of a restore. */
@@ -136,7 +138,7 @@ async function hold(place: Place) {
 }
 
 async function begin<P extends ClusterPlan>(place: Place, makePlan: () => Promise<P>): Promise<P> {
-  const { disk, directory, name, peerAddress, incarnation, unixMs, keepAs } = place
+  const { disk, directory, name, peerAddress, incarnation, unixMs, keepAs, isPaused = false } = place
   const holding = await hold(place)
   const named = { command: 'restore', name: holding.oldName, unixMs } as const
   if (keepAs && (await hasRun(disk, directory, named))) return keepAs.plan as P
@@ -144,7 +146,7 @@ async function begin<P extends ClusterPlan>(place: Place, makePlan: () => Promis
   if (keepAs) keepAs.plan = plan
   const onWritten = async (path: string) => keepAs && (await saveCommandNote(disk, path, named))
   const identity = { cluster: clusterName, name, peerAddress, incarnation }
-  const fixed = { segmentBytes, others: noEntry, isPaused: false, random: 0 }
+  const fixed = { segmentBytes, others: noEntry, isPaused, random: 0 }
   await beginCluster(plan, { ...holding, ...fixed, identity, unixMs, onWritten })
   await plan.close()
   return plan

@@ -116,7 +116,9 @@ export class Disasters {
       // An earlier run has replaced the log.
       if (branches.entryAt(first.name, lastIndex) === undefined) return []
       if (lastIndex < ending.lastIndex) day.world.violated('a recovery keeps the whole log', `It ends at ${lastIndex}`)
-      const entryAt = (_: unknown, at: number) => branches.entryAt(first.name, era.beginning + at + 1) as Entry
+      // No node has appended the entries that pause a restored cluster.
+      const entryAt = (_: unknown, at: number) =>
+        (branches.entryAt(first.name, era.beginning + at + 1) ?? era.entries[at]) as Entry
       entries = Array.from({ length: lastIndex - era.beginning }, entryAt)
       return entries.filter(isFatal).map(({ index }) => index)
     }

@@ -40,6 +40,7 @@ export function startAgain(day: Day, traffic: Traffic, old: Era, { store, result
     noteAbsence(day, host)
   }
   compareReads(day, random.pick(hosts), old)
+  traffic.resume()
   traffic.lock()
 }
 

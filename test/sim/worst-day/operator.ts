@@ -28,8 +28,10 @@ export function operate<T>(day: Day, host: Host, command: (place: Place) => Prom
 }
 
 /** Restores on the first machine, often with `--keep-as`. That command may be repeated when the cluster runs again. */
-export function operateRestore<T>(day: Day, command: (place: Place) => Promise<T>): T {
+export function operateRestore<T>(day: Day, restore: (place: Place) => Promise<T>): T {
   const { first, random } = day
+  const isPaused = day.world.random(`pause after ${day.era.beginning}`).chance(0.7)
+  const command = (place: Place) => restore({ ...place, isPaused })
   if (random.chance(0.6)) return operate(day, first, command)
   const keepAs: KeepAs = { name: operateOnce(day, first, newName), plan: null }
   const named = (place: Place) => command({ ...place, keepAs })

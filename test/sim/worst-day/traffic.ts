@@ -169,6 +169,12 @@ export class Traffic {
     })
   }
 
+  /** Resumes the queues and schedules, if a restore has paused any. */
+  resume(): void {
+    if (this.#day.node.store.queues.all().some((queue) => queue.isPausedByRestore))
+      this.#change({ op: 'resume', schedule: null })
+  }
+
   erase(chance = 0.5): void {
     const day = this.#day
     if (day.random.chance(1 - chance)) return
