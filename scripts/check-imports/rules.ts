@@ -258,6 +258,7 @@ const pureFolders = ['raft', 'store']
 const impureCommon = [
   'common/package.ts',
   'common/child-environment.ts',
+  'common/host-name.ts',
   'common/socket-file.ts',
   'common/standard-webhooks.ts',
   'common/timeout.ts',

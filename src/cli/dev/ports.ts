@@ -37,12 +37,20 @@ async function claimBlock(): Promise<void> {
 
 /** Null when the port is free, otherwise a code such as EADDRINUSE. */
 export async function listenError(port: number): Promise<string | null> {
-  const server = await listenOn(port)
+  const code = await tryListening(port, '127.0.0.1')
+  if (code !== null) return code
+  // A program on ::1 would get the webhooks while the application is down. Other errors mean that IPv6 is off.
+  if ((await tryListening(port, '::1')) === 'EADDRINUSE') return 'EADDRINUSE'
+  // macOS lets a server listen on 127.0.0.1 beside one that listens on all addresses, and then take its connections.
+  return process.platform !== 'linux' && (await isAnswering(port)) ? 'EADDRINUSE' : null
+}
+
+async function tryListening(port: number, host: string): Promise<string | null> {
+  const server = await listenOn(port, host)
   if (typeof server === 'string') return server
   server.close()
   await once(server, 'close')
-  // macOS lets a server listen on 127.0.0.1 beside one that listens on all addresses, and then take its connections.
-  return process.platform !== 'linux' && (await isAnswering(port)) ? 'EADDRINUSE' : null
+  return null
 }
 
 async function isAnswering(port: number): Promise<boolean> {
@@ -58,11 +66,11 @@ async function isAnswering(port: number): Promise<boolean> {
 }
 
 /** Resolves with the code of the error when it cannot listen. */
-function listenOn(port: number): Promise<Server | string> {
+function listenOn(port: number, host = '127.0.0.1'): Promise<Server | string> {
   // An application may already be trying this port, and its connection would keep the server from closing.
   const server = createServer((socket) => socket.destroy()).unref()
   return new Promise((resolve) => {
     server.once('error', ({ code }: NodeJS.ErrnoException) => resolve(String(code)))
-    server.listen(port, '127.0.0.1', () => resolve(server))
+    server.listen(port, host, () => resolve(server))
   })
 }

@@ -4,8 +4,9 @@
 import { Agent, type IncomingMessage, type RequestOptions, request } from 'node:http'
 import { urlToHttpOptions } from 'node:url'
 import { maxIdleMs } from '../channel/channel.ts'
-import { Upgrade } from '../channel/upgrade.ts'
+import { isSession, Upgrade } from '../channel/upgrade.ts'
 import { withoutPassword } from './addresses.ts'
+import { Connections } from './connections.ts'
 import type { Send } from './send.ts'
 import { ifUnanswered, maxRedials } from './unanswered-connection.ts'
 
@@ -36,28 +37,33 @@ interface Transport {
 
 function sendWith({ Agent, request }: Transport, target: RequestOptions, closing: AbortSignal): Send {
   const { protocol, hostname, port, auth, socketPath } = target
-  const agent = new Agent({ keepAlive: true, timeout: maxIdleMs, maxSockets: 64 })
-  closing.addEventListener('abort', () => agent.destroy())
+  const connections = new Connections(
+    hostname,
+    () => new Agent({ keepAlive: true, timeout: maxIdleMs, maxSockets: 64 }),
+  )
+  closing.addEventListener('abort', () => connections.close())
   // A password and TLS are for a proxy.
-  const upgrade = auth || protocol === 'https:' ? null : new Upgrade({ hostname, port, socketPath }, closing)
+  const upgrade =
+    auth || protocol === 'https:' ? null : new Upgrade({ hostname, port, socketPath }, connections, closing)
 
-  function throughNode(given: Parameters<Send>, redials = 0): Promise<IncomingMessage> {
+  function throughNode(given: Parameters<Send>, redials = 0, isRepeated = false): Promise<IncomingMessage> {
     const [path, { method, headers, body }, limited, use] = given
     return new Promise((resolve, reject) => {
       limited.throwIfAborted()
-      const options = { hostname, port, auth, socketPath, method, path, headers, agent: use !== 'stream' && agent }
-      const sent = request(options, resolve)
+      const route = connections.routeOf(path, use, isRepeated)
+      const sent = request({ hostname, port, auth, socketPath, method, path, headers, ...route.options }, resolve)
       sent.on('error', reject)
       // The request's own option `signal` does not reject while the request waits for a connection.
       limited.onAbort = (reason) => {
         reject(reason)
         sent.destroy()
       }
-      if (use === 'stream' && redials < maxRedials)
-        ifUnanswered(sent, () => {
-          resolve(throughNode(given, redials + 1))
-          sent.destroy()
-        })
+      const replace = (next: Promise<IncomingMessage>) => {
+        resolve(next)
+        sent.destroy()
+      }
+      route.watch?.(sent, () => sent.destroyed || replace(throughNode(given, redials, true)))
+      if (use === 'stream' && redials < maxRedials) ifUnanswered(sent, () => replace(throughNode(given, redials + 1)))
       sent.end(body)
     })
   }
@@ -77,11 +83,17 @@ function sendWith({ Agent, request }: Transport, target: RequestOptions, closing
   }
 
   const send: Send = (path, init, limited, use) =>
-    upgrade?.send(path, init, limited, use) ?? overHttp(path, init, limited, use)
+    (connections.staysBehind(path, use) ? null : upgrade?.send(path, init, limited, use)) ??
+    overHttp(path, init, limited, use)
+
+  const openSession: Send = async (path, init, limited, use) => {
+    await upgrade?.prepare(init.headers.authorization, limited)
+    const response = await send(path, init, limited, use)
+    if (response.status === 200) connections.noteSession(response.body)
+    return response
+  }
   return (path, init, limited, use) =>
-    use === 'stream' && upgrade !== null
-      ? upgrade.prepare(path, init.headers.authorization, limited).then(() => send(path, init, limited, use))
-      : send(path, init, limited, use)
+    (use === 'stream' && isSession(path) ? openSession : send)(path, init, limited, use)
 }
 
 /** `text` of node:stream/consumers takes several times as long. */

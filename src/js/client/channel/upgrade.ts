@@ -6,6 +6,7 @@ import { type RequestOptions, request } from 'node:http'
 import { Socket } from 'node:net'
 import { channelPath, channelProtocol, isCarried, maxHeadBytes } from '../../../common/channel-messages.ts'
 import { outsideCalls } from '../async-context.ts'
+import type { Connections } from '../calls/connections.ts'
 import type { LimitedSignal } from '../calls/limited-signal.ts'
 import type { Send } from '../calls/send.ts'
 import { ifUnanswered } from '../calls/unanswered-connection.ts'
@@ -23,6 +24,7 @@ const askAgainMs = 60_000
 
 export class Upgrade {
   readonly #target: RequestOptions
+  readonly #connections: Connections
   readonly #closing: AbortSignal
   #channel: Channel | null = null
   #opening: Promise<void> | null = null
@@ -32,7 +34,8 @@ export class Upgrade {
   #abandon = () => {}
 
   /** `closing` closes the channel. Requests end with their own signals. */
-  constructor(target: RequestOptions, closing: AbortSignal) {
+  constructor(target: RequestOptions, connections: Connections, closing: AbortSignal) {
+    this.#connections = connections
     this.#target = target
     this.#closing = closing
     closing.addEventListener('abort', () => {
@@ -62,9 +65,9 @@ export class Upgrade {
     return this.#channel.send(fields, body, limited, isStream)
   }
 
-  /** Call it before a stream is sent. */
-  async prepare(url: string, authorization: string | undefined, limited: LimitedSignal): Promise<void> {
-    if (!isSession(url) || isWatched() || this.#channel?.isOpen()) return
+  /** Call it before the stream of a session is sent. */
+  async prepare(authorization: string | undefined, limited: LimitedSignal): Promise<void> {
+    if (isWatched() || this.#channel?.isOpen()) return
     await within(this.#open(authorization), sessionPatienceMs, limited.signal)
   }
 
@@ -84,7 +87,9 @@ export class Upgrade {
     return new Promise((resolve) => {
       this.#closing.throwIfAborted()
       const headers = { connection: 'upgrade', upgrade: channelProtocol, ...(authorization && { authorization }) }
-      const sent = request({ ...this.#target, path: channelPath, headers, agent: false })
+      const route = this.#connections.routeOf(channelPath, 'stream')
+      const sent = request({ ...this.#target, path: channelPath, headers, ...route.options })
+      route.watch?.(sent)
       const giveUp = (pauseMs: number) => {
         this.#notBeforeMs = nowMs() + pauseMs
         cancel()
@@ -110,7 +115,9 @@ export class Upgrade {
         }
         cancel()
         this.#abandon = () => {}
-        resolve(new Channel(socket, received))
+        const channel = new Channel(socket, received)
+        this.#connections.follow(socket, () => channel.retire())
+        resolve(channel)
       })
       sent.end()
     })
@@ -122,6 +129,6 @@ function isWatched(): boolean {
   return hasSubscribers('http.client.request.start')
 }
 
-function isSession(url: string): boolean {
+export function isSession(url: string): boolean {
   return url.startsWith('/v1/sessions')
 }

@@ -13,6 +13,7 @@ import {
   TLSSocket,
   type TlsOptions,
 } from 'node:tls'
+import { Patience, patientOptions } from '../../../common/patience.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import { SharedSecrets } from './shared-secret.ts'
@@ -124,6 +125,9 @@ export class Security {
   }
 }
 
+/** With the default of Node.js, a whole attempt could end before it has tried the second address. */
+const quickOptions = { autoSelectFamilyAttemptTimeout: 250 }
+
 /** Opens connections to one peer. After a failed TLS handshake, the next connection tries the next TLS options. */
 export class Opener {
   readonly #peer: NodeId | null
@@ -131,6 +135,7 @@ export class Opener {
   /** Index in `#ways` of the TLS options for the next attempt. It advances when a handshake fails. */
   #next = 0
   #hasAnotherWay = false
+  readonly #patience = new Patience()
 
   constructor(peer: NodeId | null, ways: () => readonly Way[]) {
     this.#peer = peer
@@ -142,8 +147,20 @@ export class Opener {
     return this.#hasAnotherWay
   }
 
+  /** Whether the next attempt gives each address of the host more time. */
+  get isPatient(): boolean {
+    return this.#patience.isDue
+  }
+
   /** Calls `onOpen` when frames may be sent. The socket reports its errors and its end like any other socket. */
   open(target: TcpNetConnectOpts, onOpen: () => void): Socket {
+    const { isPatient } = this
+    const socket = this.#connect({ ...target, ...(isPatient ? patientOptions : quickOptions) }, onOpen)
+    this.#patience.watch(socket, isPatient)
+    return socket
+  }
+
+  #connect(target: TcpNetConnectOpts, onOpen: () => void): Socket {
     const ways = this.#ways()
     const at = this.#next % ways.length
     const options = ways[at] as Way

@@ -74,10 +74,13 @@ export async function introduce(
     try {
       return await askOnce(settings, opener, address, introduction, ownPort)
     } catch (error) {
-      if (!opener.hasAnotherWay) throw error
+      if (!opener.hasAnotherWay && !(error instanceof HastyError)) throw error
     }
   }
 }
+
+/** An address of the host has run out of time, and no other one has accepted the connection. */
+class HastyError extends Error {}
 
 function askOnce(
   settings: PeerSettings,
@@ -87,6 +90,7 @@ function askOnce(
   ownPort: number,
 ): Promise<NodeAnswer> {
   const { lookup } = settings
+  const { isPatient } = opener
   return new Promise((resolve, reject) => {
     const say = () => {
       const peerAddress = ownAddress(settings, socket, ownPort)
@@ -105,9 +109,12 @@ function askOnce(
       },
       frame: () => {},
       tick: () => {},
-      closed: ({ sentence }) => reject(new Error(`${formatAddress(address)}: ${sentence}`)),
+      closed: ({ cause, sentence }) => {
+        const wasHasty = !isPatient && opener.isPatient && (cause === 'late' || cause === 'error')
+        reject(new (wasHasty ? HastyError : Error)(`${formatAddress(address)}: ${sentence}`))
+      },
     })
-    link.expectWithin(connectTimeoutMs, 'it did not accept the connection')
+    link.expectConnection(connectTimeoutMs, isPatient, 'it did not accept the connection')
     socket.once('connect', () => link.expectWithin(answerTimeoutMs, 'it accepted the connection but did not answer'))
   })
 }

@@ -3,6 +3,7 @@
 // more frames.
 
 import type { Socket } from 'node:net'
+import { patientMs } from '../../../common/patience.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Standing } from '../../node/ports.ts'
 import type { Fork } from '../../raft/fork.ts'
@@ -115,6 +116,13 @@ export class Link {
       })
     }, timeoutMs).unref()
     this.#deadline = deadline
+  }
+
+  /** The deadline of a link that this node dials. A patient attempt has a longer one, for each address of the host. */
+  expectConnection(timeoutMs: number, isPatient: boolean, what: string): void {
+    const expect = () => this.expectWithin(timeoutMs + (isPatient ? patientMs : 0), what)
+    expect()
+    if (isPatient) this.socket.on('connectionAttempt', expect)
   }
 
   /**
