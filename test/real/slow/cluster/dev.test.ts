@@ -7,6 +7,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { createServer as createHttpServer } from 'node:http'
 import { createServer } from 'node:net'
+import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { project, sidecarProgram } from '../../../../scripts/build/compile.ts'
@@ -186,6 +187,26 @@ test('with --webhook, each copy gets signed commands at exactly that path, and t
   assert.equal((await fetch(`${target}&timeout=60s`, { method: 'POST', headers, body })).status, 200)
   const [, suggested = ''] = await run.printed(/npx raft-sidecar (deliveries .*)\n/)
   assert.match((await desk.start(suggested.split(' ')).ended).stdout, /{"hello":"world"}\n {2}answer {2}200 /)
+})
+
+const hasIpv6 = Object.values(networkInterfaces()).some((list) => list?.some(({ address }) => address === '::1'))
+
+test('dev reaches an application that listens only on ::1, and gives its port to no other', {
+  skip: !hasIpv6 && 'needs the address ::1',
+}, async (t) => {
+  const desk = await openDesk(t)
+  const [port = 0] = await freePorts(1)
+  const paths: unknown[] = []
+  const server = createHttpServer((request, response) => {
+    paths.push(request.url)
+    response.writeHead(503).end()
+  })
+  t.after(() => server.close().closeAllConnections())
+  await once(server.listen(port, '::1'), 'listening')
+  assert.equal(await listenError(port), 'EADDRINUSE')
+  desk.start([...dev, '--app-port', `${port}`, '--hooks', '/raft'])
+  desk.start([...dev, '--app-port', `${port}`, '--webhook', '/commands', '--probe'])
+  await until('both nodes to call', () => paths.includes('/raft/position') && paths.includes('/commands'))
 })
 
 /** Prints each request that its secret has signed. */
