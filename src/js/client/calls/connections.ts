@@ -4,14 +4,14 @@
 
 import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import { Socket } from 'node:net'
+import { ConnectPatience, ifTooHasty, patientOptions } from '../../../common/connect-patience.ts'
 import { type BackgroundTimer, fixedLookup, type HostName, hostNameOf } from '../../../common/host-name.ts'
-import { ifTooHasty, Patience, patientOptions } from '../../../common/patience.ts'
 import { outsideCalls } from '../async-context.ts'
 import { inBackgroundAfter } from '../clock.ts'
 import type { Use } from './send.ts'
 
 /** The way of one request. */
-export interface Route {
+export interface RequestRoute {
   readonly options: Pick<RequestOptions, 'agent' | 'lookup'>
   /** `replace` is called if the request has sent nothing, and must be repeated with `isRepeated`. */
   watch?(request: ClientRequest, replace?: () => void): void
@@ -19,7 +19,7 @@ export interface Route {
 
 interface SessionAddress {
   readonly socket: Socket
-  readonly options: { readonly agent: Agent } & Route['options']
+  readonly options: { readonly agent: Agent } & RequestRoute['options']
   hasMoved: boolean
 }
 
@@ -28,7 +28,7 @@ const timer: BackgroundTimer = (delayMs, act) => outsideCalls(() => inBackground
 export class Connections {
   readonly #newAgent: () => Agent
   readonly #name: HostName | null
-  readonly #patience = new Patience()
+  readonly #patience = new ConnectPatience()
   readonly #followed = new WeakSet<Socket>()
   #agent: Agent
   #session: SessionAddress | null = null
@@ -43,7 +43,7 @@ export class Connections {
   }
 
   /** A stream has a connection of its own. */
-  routeOf(path: string, use: Use, isRepeated = false): Route {
+  routeOf(path: string, use: Use, isRepeated = false): RequestRoute {
     const agent = use !== 'stream' && this.#agent
     if (this.#name === null) return { options: { agent } }
     if (this.#session !== null && isOfSession(path, use)) return { options: this.#session.options }

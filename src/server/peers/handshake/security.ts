@@ -13,7 +13,7 @@ import {
   TLSSocket,
   type TlsOptions,
 } from 'node:tls'
-import { Patience, patientOptions } from '../../../common/patience.ts'
+import { ConnectPatience, patientOptions } from '../../../common/connect-patience.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import { SharedSecrets } from './shared-secret.ts'
@@ -135,7 +135,7 @@ export class Opener {
   /** Index in `#ways` of the TLS options for the next attempt. It advances when a handshake fails. */
   #next = 0
   #hasAnotherWay = false
-  readonly #patience = new Patience()
+  readonly #patience = new ConnectPatience()
 
   constructor(peer: NodeId | null, ways: () => readonly Way[]) {
     this.#peer = peer

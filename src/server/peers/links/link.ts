@@ -3,7 +3,7 @@
 // more frames.
 
 import type { Socket } from 'node:net'
-import { patientMs } from '../../../common/patience.ts'
+import { patientMs } from '../../../common/connect-patience.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Standing } from '../../node/ports.ts'
 import type { Fork } from '../../raft/fork.ts'

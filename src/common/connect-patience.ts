@@ -10,7 +10,7 @@ export const patientMs = 2000
 export const patientOptions = { autoSelectFamilyAttemptTimeout: patientMs } as const
 
 /** Learns from the attempts to connect to one host whether the next one should be patient. */
-export class Patience {
+export class ConnectPatience {
   #isNeeded = false
   #patientAttempts = 0
 
