@@ -77,8 +77,8 @@ async function probe(id: string, path: string): Promise<number | null> {
   return response?.status ?? null
 }
 
-async function allReady(): Promise<void> {
-  for (const id of ids) await until(`${id} to be ready`, async () => (await probe(id, '/readyz')) === 200)
+async function allReady(names = ids): Promise<void> {
+  for (const id of names) await until(`${id} to be ready`, async () => (await probe(id, '/readyz')) === 200)
 }
 
 for (const host of hosts.values()) {
@@ -193,6 +193,7 @@ describe('containers', { concurrency: true }, () => {
     t.after(() => client.close())
 
     const founded = pods.map((pod) => inPod(pod, { FOUND_CLUSTER: 'true' }))
+    await allReady(pods)
     await client.kv.set('order', 'paid', patient)
     await cli('snapshot', `${files}/backup.snapshot`)
     for (const pod of founded) await pod.stop('SIGKILL')
@@ -213,6 +214,7 @@ describe('containers', { concurrency: true }, () => {
     await empty[0]?.stop('SIGTERM')
     await cli('restore', `${files}/backup.snapshot`, '--replace')
     inPod(first)
+    await allReady(pods)
     assert.equal((await client.kv.get('order', patient))?.value, 'paid')
     const members = await until('all Pods to join', async () => {
       const { members } = await client.status(patient)
