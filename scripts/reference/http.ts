@@ -114,7 +114,7 @@ function readRoutes(): readonly Route[] {
 
 function parametersOf({ query, tag }: Route): readonly Parameter[] {
   return Object.entries<Schema>(query?.properties ?? {}).map(([name, schema]) => {
-    const isLogIndex = name === 'after' && tag === 'commands'
+    const isLogIndex = (name === 'after' || name === 'before') && tag === 'commands'
     if (isLogIndex || integerParameters.has(name)) return [name, { ...schema, type: 'integer' }]
     return [name, durationParameters.has(name) ? { ...schema, type: 'duration' } : schema]
   })

@@ -3,6 +3,7 @@
 import { type Client, CompactedError, type LoggedCommand } from '../../js/client/client.ts'
 import { toJson } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
+import { oneLine } from '../terminal.ts'
 
 export interface CommandLogOptions {
   readonly after?: number
@@ -21,9 +22,10 @@ export async function* listCommands(
   let count = 0
   for (let from = start; ;) {
     try {
-      for await (const command of end === null ? client.watch({ after: from }) : commandsBetween(client, from, end)) {
+      const commands = end === null ? client.watch({ after: from, text: true }) : commandsBetween(client, from, end)
+      for await (const command of commands) {
         const { index, term, timestamp, key } = command
-        const text = `${index}  ${term}  ${timestamp}  ${commandText(command)}${key === null ? '' : `  key ${key}`}`
+        const text = `${index}  ${term}  ${timestamp}  ${oneLine(commandText(command))}${key === null ? '' : `  key ${key}`}`
         yield { json: commandJson(command), text }
         if (++count === limit) return
       }
@@ -42,19 +44,26 @@ export async function* commandsBetween(client: Client, after: number, last: numb
   // The node is asked at least once, so that it can refuse a position beyond its log.
   for (let at = after; ;) {
     const limit = Math.min(Math.max(last - at, 1), 1000)
-    const { commands, through } = await client.readCommands({ after: at, limit })
+    const { commands, through } = await client.readCommands({ after: at, limit, text: true })
     yield* commands.filter(({ index }) => index <= last)
     if (commands.length === 0 || through >= last) return
     at = through
   }
 }
 
-export function commandText({ command, skipped }: LoggedCommand): string {
-  return `${skipped ? '(skipped) ' : ''}${command instanceof Uint8Array ? `bytes ${base64Of(command)}` : toJson(command)}`
+/** The text may have control characters. */
+export function commandText({ command, text, skipped }: LoggedCommand): string {
+  return `${skipped ? '(skipped) ' : ''}${command instanceof Uint8Array ? `bytes ${base64Of(command)}` : text}`
 }
 
-export function commandJson({ command, ...about }: LoggedCommand): object {
-  return { ...about, ...(command instanceof Uint8Array ? { bytes: base64Of(command) } : { command }) }
+export function commandJson({ command, text = 'null', ...about }: LoggedCommand): string {
+  if (command instanceof Uint8Array) return toJson({ ...about, bytes: base64Of(command) })
+  return jsonWith(about, 'command', text)
+}
+
+/** Returns the JSON of an object that has fields, with one more field whose JSON stays as it is. */
+export function jsonWith(fields: object, name: string, json: string): string {
+  return `${toJson(fields).slice(0, -1)},"${name}":${json}}`
 }
 
 function base64Of(bytes: Uint8Array): string {

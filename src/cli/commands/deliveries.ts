@@ -5,7 +5,7 @@ import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
-import { commandJson, commandsBetween, commandText } from './command-log.ts'
+import { commandJson, commandsBetween, commandText, jsonWith } from './command-log.ts'
 import type { TimeoutOption } from './commands.ts'
 
 interface DeliveriesOptions {
@@ -48,7 +48,7 @@ export async function* listDeliveries(
   for (const delivery of matching.slice(0, limit).reverse()) {
     const sent = await sentIn(client, delivery)
     yield {
-      json: { ...delivery, sent: sent?.map(commandJson) ?? null },
+      json: jsonWith(delivery, 'sent', sent === null ? 'null' : `[${sent.map(commandJson).join()}]`),
       text: describe(delivery, sentLines(sent, index)),
     }
   }

@@ -5,7 +5,7 @@ import { roundedSize } from '../../common/size.ts'
 
 /** A megabyte of coloured text would freeze the page at each update. */
 const maxColoured = 20_000
-const maxPreview = 200
+export const maxPreview = 200
 const maxFields = 12
 const tokens = /("(?:[^"\\]|\\.)*":?|-?\d[\d.eE+-]*|true|false|null)/
 
@@ -40,8 +40,11 @@ function unnest([name, value]: Field): Field[] {
 }
 
 export function JsonText({ value }: { readonly value: unknown }) {
+  return <ExactJson text={JSON.stringify(value, null, 2)} />
+}
+
+export function ExactJson({ text }: { readonly text: string }) {
   const [isWhole, setWhole] = useState(false)
-  const text = JSON.stringify(value, null, 2)
   const parts = text.slice(0, maxColoured).split(tokens)
   return (
     <pre class="json">
@@ -61,6 +64,13 @@ export function JsonText({ value }: { readonly value: unknown }) {
         </button>
       )}
     </pre>
+  )
+}
+
+/** The node's sentences quote the application's answer as a JSON string, which escapes a JSON answer a second time. */
+export function withPlainAnswer(sentence: string): string {
+  return sentence.replace(/(answered \d+ )"((?:[^"\\]|\\.)*)"/g, (quoted, start: string, answer: string) =>
+    answer.includes('\\') ? `${start}“${answer.replace(/\\(["\\])/g, '$1')}”` : quoted,
   )
 }
 

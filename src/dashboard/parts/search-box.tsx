@@ -8,7 +8,7 @@ interface SearchBoxProps {
   /** The search that the address has. */
   readonly value: string | undefined
   readonly search: (text: string) => void
-  /** The key / moves here. */
+  /** The key / moves here. This search also takes an idempotency key, which may be longer than a name. */
   readonly hasShortcut?: boolean
 }
 
@@ -41,7 +41,7 @@ export function SearchBox({ label, value = '', search, hasShortcut = false }: Se
         type="search"
         aria-label={label}
         placeholder={label}
-        maxLength={200}
+        maxLength={hasShortcut ? 255 : 200}
         onInput={({ currentTarget }) => currentTarget.value === '' && value !== '' && search('')}
       />
       {hasShortcut && <kbd>/</kbd>}

@@ -1,4 +1,4 @@
-// The first view: what is wrong, the queues, and the members. Without jobs, the commands come before the queues.
+// The first view: what is wrong, the queues, the commands, and the members. Without jobs, the commands come first.
 
 import { measuredDuration } from '../../common/duration.ts'
 import { roundedSize } from '../../common/size.ts'
@@ -19,7 +19,7 @@ import { SearchBox } from '../parts/search-box.tsx'
 import { type Column, Count, Table } from '../parts/table.tsx'
 import { capital, clock, count, quantity, sum } from '../words.ts'
 import { hasDeliveries } from './application/application.tsx'
-import { RecentCommands } from './application/commands.tsx'
+import { NewestCommands } from './application/commands.tsx'
 
 const maxQueues = 50
 
@@ -33,6 +33,9 @@ export function Overview({ status, query }: { readonly status: ShownStatus; read
   const { selected } = store
   const { seesJobs } = useAccess()
   const isWithoutJobs = selected?.queues === 0 && !query.queues
+  const commands = seesJobs && (
+    <NewestCommands status={status} hasDeliveries={hasDeliveries(status)} isOptional={!isWithoutJobs} />
+  )
   return (
     <>
       <h1 class="unseen">Overview</h1>
@@ -47,14 +50,7 @@ export function Overview({ status, query }: { readonly status: ShownStatus; read
         </p>
       )}
       <Problems problems={joinEqualProblems(status)} />
-      {isWithoutJobs && seesJobs && (
-        <RecentCommands
-          status={status}
-          query={{}}
-          isBrief
-          aside={hasDeliveries(status) && <a href={linkTo(['application'])}>See deliveries</a>}
-        />
-      )}
+      {isWithoutJobs && commands}
       {selected && !isWithoutJobs && (
         <Facts
           kind="figures"
@@ -65,6 +61,7 @@ export function Overview({ status, query }: { readonly status: ShownStatus; read
         />
       )}
       <Queues queues={store.queues} total={selected?.queues ?? 0} search={query.queues} />
+      {!isWithoutJobs && commands}
       <Members status={status} showsAll={false} />
     </>
   )

@@ -52,6 +52,8 @@ export interface LoggedCommand {
   readonly traceparent: string | null
   /** The JSON value that was proposed, or a Buffer if the command was proposed as bytes. */
   readonly command: unknown
+  /** The JSON exactly as it was proposed. Present only with the option `text`, and not for bytes. */
+  readonly text?: string
   /** Whether the cluster has agreed to skip this command. */
   readonly skipped: boolean
   /** Present only if a schedule has proposed the command. `due` is its due time in ISO 8601. */

@@ -35,6 +35,7 @@ import { addBatch } from './commands/batch.ts'
 import { addCommandLog } from './commands/command-log.ts'
 import { addCommands } from './commands/commands.ts'
 import { addDeliveries } from './commands/deliveries.ts'
+import { addRecentCommands } from './commands/recent-commands.ts'
 import { addSkip } from './commands/skip.ts'
 import { addRaftHeaders } from './http/answer.ts'
 import { AnswerBudget } from './http/answer-budget.ts'
@@ -239,6 +240,7 @@ export const routes = [
   addCommands,
   addBatch,
   addCommandLog,
+  addRecentCommands,
   addSkip,
   addDeliveries,
   addDifferences,

@@ -119,6 +119,31 @@ export interface CommittedRead {
   readonly through: number
 }
 
+export interface CommandSearch {
+  /** An index or an idempotency key. Null: every command. */
+  readonly text: string | null
+  /** The log is read backwards from the entry before this index. */
+  readonly before: number
+  readonly limit: number
+}
+
+/** An entry that a search names by its index or its key, and why the node cannot show it as a command. */
+export interface MissingCommand {
+  readonly index: number
+  readonly by: 'index' | 'key'
+  readonly reason: 'compacted' | 'not-a-command' | 'not-reached' | 'before-beginning'
+}
+
+export interface FoundCommands {
+  /** Newest first. */
+  readonly commands: readonly LoggedCommand[]
+  /** The value of `before` that continues the search. Null when nothing is left to read. */
+  readonly earlier: number | null
+  /** Index of the last command before the log's first entry. 0 when there is none. Null when it is unknown. */
+  readonly commandBeforeLog: number | null
+  readonly missing: readonly MissingCommand[]
+}
+
 /**
  * How a read is confirmed. `read-index` asks a majority. `lease` skips that while this node leads and holds a lease.
  */
@@ -351,6 +376,8 @@ export interface Node {
    * the log no longer holds them.
    */
   readCommitted(after: number, limit: number, maxBytes: number): Promise<CommittedRead>
+  /** Returns the newest commands, or those with an index or a key. One call reads only a bounded part of the log. */
+  findCommands(search: CommandSearch): Promise<FoundCommands>
   /**
    * Resolves with the index that the store has applied, when it is higher than `after`, the time is over, or `signal`
    * is aborted. Rejects with ReadError.

@@ -13,6 +13,7 @@ import { leave } from './members/leaving.ts'
 import type { Joined, Newcomer } from './peer-messages.ts'
 import type { ClusterState } from './ports.ts'
 import { readCommitted } from './reads/committed.ts'
+import { CommandFinder } from './reads/recent-commands.ts'
 import { outlastWorkers, servesWorkers } from './services/sessions/stopping-workers.ts'
 import type { NodeOptions } from './shared/core.ts'
 import { callOf } from './shared/symptoms.ts'
@@ -53,6 +54,7 @@ export function createNode(options: NodeOptions): RaftNode {
   const loop = new Loop(options)
   const { core, parts } = loop
   const { instances, proposals, reads, routing, symptoms } = parts
+  const commandFinder = new CommandFinder(core)
   let stopping: Promise<void> | null = null
 
   /**
@@ -130,6 +132,10 @@ export function createNode(options: NodeOptions): RaftNode {
     readCommitted(after, limit, maxBytes) {
       reads.noteRead()
       return readCommitted(core, after, limit, maxBytes)
+    },
+    async findCommands(search) {
+      reads.noteRead()
+      return { ...(await commandFinder.find(search)), commandBeforeLog: parts.listeners.commandBeforeLog }
     },
 
     // Sessions and jobs

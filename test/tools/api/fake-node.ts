@@ -123,6 +123,7 @@ export class FakeNode implements Node {
   proposeDelivered: Node['proposeDelivered'] = unprepared
   deliveredBarrier: Node['deliveredBarrier'] = unprepared
   redeliver: Node['redeliver'] = unprepared
+  findCommands: Node['findCommands'] = async () => ({ commands: [], earlier: null, commandBeforeLog: 0, missing: [] })
   repair: Node['repair'] = unprepared
   accept: Node['accept'] = unprepared
   compareStates: Node['compareStates'] = unprepared

@@ -58,7 +58,7 @@ export function ApplicationPage({ status, query }: { readonly status: ShownStatu
       {hasHooks(status) && <Instances status={status} />}
       <Repairs repairs={machine?.repairs ?? []} />
       {seesJobs && delivers && <DeliveryList status={status} query={query} />}
-      {seesJobs && <RecentCommands status={status} query={query} />}
+      {seesJobs && <RecentCommands status={status} view="application" query={query} />}
     </>
   )
 }

@@ -1,102 +1,82 @@
 // Commands of the application: the recent ones, and one that an instance rejects.
 
-import type { ComponentChildren } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
 import { some } from '../../../common/words.ts'
 import { linkTo, type Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
-import type { CommandPage, CommandResults, ShownStatus, SkipResponse } from '../../node/answers.ts'
+import type { CommandResults, ShownStatus, SkipResponse } from '../../node/answers.ts'
 import { call, pathOf } from '../../node/call.ts'
 import { type Live, useLive } from '../../node/live.ts'
 import { Button, type Question } from '../../parts/action.tsx'
-import { Badge, Card, Empty, Loaded, Timestamp } from '../../parts/card.tsx'
-import { Preview } from '../../parts/json.tsx'
-import { Table } from '../../parts/table.tsx'
-
-/** The log can be read only forwards, and jobs and keys have entries in it, too. */
-const entriesPerPage = 100
+import { Card, Empty, Loaded } from '../../parts/card.tsx'
+import { CommandTable } from './command-table.tsx'
+import { type RecentPage, recentPath } from './recent.ts'
 
 interface RecentProps {
   readonly status: ShownStatus
+  /** The view that shows the list, and its query. */
+  readonly view: string
   readonly query: Query
-  /** Only the newest few, without links to earlier ones. */
-  readonly isBrief?: boolean
-  readonly aside?: ComponentChildren
 }
 
-export function RecentCommands({ status, query, isBrief = false, aside }: RecentProps) {
-  const { storeIndex, firstIndex, listener } = status
-  const maxRows = isBrief ? 5 : 15
-  const errors = new Map(status.machine?.failedCommands?.map(({ index, message }) => [index, message]))
-  const stateOf = ({ skipped, index }: CommandPage['commands'][number]) => {
-    if (skipped || errors.has(index)) return <Badge tone="warning">{skipped ? 'skipped' : 'failed'}</Badge>
-    return (
-      listener !== undefined && index > listener.deliveredIndex && <Badge tone="waiting">waits for the listener</Badge>
-    )
-  }
-  const through = Math.min(Math.trunc(Number(query.through)) || storeIndex, storeIndex)
-  const [span, setSpan] = useState(entriesPerPage)
-  const after = Math.max(through - span, firstIndex - 1)
-  const path = pathOf(['commands'], { after: String(after), limit: String(span) })
-  const live = useLive<CommandPage>(path, { keepsPrevious: true })
-  // A page of large commands ends early, and would lack the newest ones.
-  const isCut = live.path === path && live.error === null && (live.value?.through ?? through) < through
-  useEffect(() => {
-    if (isCut) setSpan(Math.ceil(span / 2))
-  }, [isCut, path])
+export function RecentCommands({ status, view, query: { before } }: RecentProps) {
+  const path = recentPath({ before, limit: '15' })
+  const live = useLive<RecentPage>(path)
   return (
-    <Card title={query.through === undefined ? 'Recent commands' : `Commands through entry ${through}`} aside={aside}>
+    <Card title={before === undefined ? 'Recent commands' : `Commands before entry ${before}`}>
       <Loaded live={live}>
-        {(page) => {
-          const commands = page.commands.filter(({ index }) => index <= through)
-          const rows = commands.slice(-maxRows).toReversed()
-          const earlier = commands.at(-maxRows - 1)?.index ?? after
-          return (
-            <>
-              {rows.length === 0 ? (
-                <Empty>
-                  {isBrief
-                    ? 'The newest entries of the log hold no command.'
-                    : through < firstIndex
-                      ? 'The log of this node no longer holds these entries.'
-                      : `The entries ${after + 1} to ${through} hold no command.`}
-                </Empty>
-              ) : (
-                <Table
-                  label="Commands"
-                  rows={rows}
-                  keyOf={({ index }) => index}
-                  columns={[
-                    {
-                      name: 'Command',
-                      kind: 'main',
-                      cell: ({ command, bytes, index }) => (
-                        <>
-                          <Preview value={bytes === undefined ? command : { bytes }} />
-                          {errors.has(index) && <div class="error">{errors.get(index)}</div>}
-                        </>
-                      ),
-                    },
-                    rows.some(stateOf) && { name: 'State', cell: stateOf },
-                    { name: 'Index', kind: 'number', cell: ({ index }) => index },
-                    { name: 'When', kind: 'number', cell: ({ timestamp }) => <Timestamp at={timestamp} /> },
-                  ]}
-                />
-              )}
-              {!isBrief && (query.through !== undefined || earlier >= firstIndex) && (
-                <p class="foot">
-                  {query.through !== undefined && <a href={linkTo(['application'])}>Newest commands</a>}
-                  {earlier >= firstIndex && (
-                    <a href={linkTo(['application'], { through: String(earlier) })}>Earlier commands</a>
-                  )}
-                </p>
-              )}
-            </>
-          )
-        }}
+        {(page) => (
+          <>
+            <CommandList key={path} page={page} status={status} isNewest={before === undefined} />
+            {(before !== undefined || page.earlier !== null) && (
+              <p class="foot">
+                {before !== undefined && <a href={linkTo([view])}>Newest commands</a>}
+                {page.earlier !== null && (
+                  <a href={linkTo([view], { before: String(page.earlier) })}>Earlier commands</a>
+                )}
+              </p>
+            )}
+          </>
+        )}
       </Loaded>
     </Card>
   )
+}
+
+interface BriefProps {
+  readonly status: ShownStatus
+  readonly hasDeliveries: boolean
+  /** Leaves the card out while there is no command to show. */
+  readonly isOptional: boolean
+}
+
+/** The newest few commands, for the first view. */
+export function NewestCommands({ status, hasDeliveries, isOptional }: BriefProps) {
+  const live = useLive<RecentPage>(recentPath({ limit: '5' }))
+  if (isOptional && !live.value?.commands.length) return null
+  const link = hasDeliveries ? (
+    <a href={linkTo(['application'])}>See deliveries</a>
+  ) : (
+    live.value?.earlier && <a href={linkTo(['search'])}>See more commands</a>
+  )
+  return (
+    <Card title="Recent commands" aside={link}>
+      <Loaded live={live}>{(page) => <CommandList page={page} status={status} isNewest />}</Loaded>
+    </Card>
+  )
+}
+
+interface ListProps {
+  readonly page: RecentPage
+  readonly status: ShownStatus
+  readonly isNewest: boolean
+}
+
+function CommandList({ page: { commands, earlier, commandBeforeLog }, status, isNewest }: ListProps) {
+  if (commands.length > 0) return <CommandTable commands={commands} status={status} />
+  if (earlier !== null) return <Empty>The node has read back to entry {earlier}, and has found no command yet.</Empty>
+  if (commandBeforeLog === 0)
+    return <Empty>{isNewest ? 'A command appears here when it is committed.' : 'There is no earlier command.'}</Empty>
+  return <Empty>The log of this node no longer holds the entries before {status.firstIndex}.</Empty>
 }
 
 /** Asks nothing for a null index. Each request makes the node ask the other members, and the answers rarely change. */

@@ -1,16 +1,19 @@
 // What this node has sent to its listener or hooks, and what they have answered. Each row opens to show both.
 
+import { Fragment } from 'preact'
 import { useState } from 'preact/hooks'
 import { measuredDuration } from '../../../common/duration.ts'
 import { linkTo, type Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
-import type { CommandPage, DeliveriesResponse, RedeliveryResponse, ShownStatus } from '../../node/answers.ts'
-import { call, pathOf } from '../../node/call.ts'
+import type { CommandPage, DeliveriesResponse, ShownStatus } from '../../node/answers.ts'
+import { pathOf } from '../../node/call.ts'
 import { useLive } from '../../node/live.ts'
-import { Button, type Question } from '../../parts/action.tsx'
+import { Button } from '../../parts/action.tsx'
 import { Badge, Card, Empty, Loaded, Switch, Timestamp } from '../../parts/card.tsx'
-import { JsonText } from '../../parts/json.tsx'
+import { withPlainAnswer } from '../../parts/json.tsx'
 import { count, dateTime, quantity } from '../../words.ts'
+import { CommandContent } from './command-table.tsx'
+import { askToRedeliver, mayRedeliver } from './redelivery.tsx'
 
 type Delivery = DeliveriesResponse['deliveries'][number]
 
@@ -21,6 +24,8 @@ interface DeliveryProps {
 
 const maxRecent = 10
 const maxCommands = 10
+/** An error that says no more than the answer above it. */
+const onlyTheAnswer = /^The application answered \d+( "([^"\\]|\\.)*")?$/
 
 const outcomes: Readonly<Record<Delivery['outcome'], readonly [tone: string, words: string]>> = {
   taken: ['good', 'taken'],
@@ -113,7 +118,7 @@ function Summary({ outcome, status, commands, firstIndex, lastIndex, attempts, d
 function Sent({ delivery: { after, missed, firstIndex, lastIndex }, status }: DeliveryProps) {
   const isInLog = firstIndex >= status.firstIndex
   const limit = Math.min(lastIndex - firstIndex + 1, maxCommands)
-  const path = pathOf(['commands'], { after: String(firstIndex - 1), limit: String(limit) })
+  const path = pathOf(['commands'], { after: String(firstIndex - 1), limit: String(limit), text: 'true' })
   const live = useLive<CommandPage>(isInLog ? path : null, { everyMs: 10_000 })
   return (
     <div>
@@ -128,8 +133,19 @@ function Sent({ delivery: { after, missed, firstIndex, lastIndex }, status }: De
             <>
               {commands
                 .filter(({ index }) => index <= lastIndex)
-                .map(({ term: _, ...command }) => (
-                  <JsonText key={command.index} value={command} />
+                .map((command) => (
+                  <Fragment key={command.index}>
+                    <small>
+                      Index {command.index}
+                      {command.key !== undefined && (
+                        <>
+                          , key <code>{command.key}</code>
+                        </>
+                      )}
+                      {command.skipped && ', skipped'}
+                    </small>
+                    <CommandContent {...command} />
+                  </Fragment>
                 ))}
               {through < lastIndex && (
                 <p>
@@ -146,9 +162,8 @@ function Sent({ delivery: { after, missed, firstIndex, lastIndex }, status }: De
   )
 }
 
-function Answered({ delivery, status: { id, listener } }: DeliveryProps) {
-  const { outcome, status, answer, error, attempts, since, at } = delivery
-  const onlyQuotes = error?.endsWith(`${status} "${answer}"`)
+function Answered({ delivery, status: node }: DeliveryProps) {
+  const { outcome, status, answer, error, attempts, since, at, firstIndex, after } = delivery
   const { isOperator } = useAccess()
   return (
     <div>
@@ -158,37 +173,13 @@ function Answered({ delivery, status: { id, listener } }: DeliveryProps) {
         {attempts > 1 && `. The last of ${quantity(attempts, 'attempt')} since ${dateTime(since)}`}
       </small>
       {answer !== null && <pre>{answer}</pre>}
-      {error !== null && !onlyQuotes && <p class="error">{error}</p>}
+      {error !== null && !onlyTheAnswer.test(error) && <p class="error">{withPlainAnswer(error)}</p>}
       {outcome === 'taken' && answer === null && <p>The node does not keep the body of a successful answer.</p>}
-      {outcome === 'taken' && isOperator && listener !== undefined && (
+      {outcome === 'taken' && isOperator && mayRedeliver(node, firstIndex) && (
         <div class="buttons">
-          <Button act={() => redeliver(id, delivery)}>Redeliver from here…</Button>
+          <Button act={() => askToRedeliver(node, firstIndex, after)}>Redeliver from here…</Button>
         </div>
       )}
     </div>
   )
-}
-
-function redeliver(id: string, { after, firstIndex }: Delivery): Question {
-  return {
-    title: `Send command ${firstIndex} and all later ones again?`,
-    agree: 'Redeliver',
-    isDangerous: true,
-    body: (
-      <>
-        <p>Only the listener of {id} gets them, and its new commands wait until then. Skipped commands stay skipped.</p>
-        <p>A listener that does not recognize repeats applies these commands twice, with all their effects.</p>
-      </>
-    ),
-    async run() {
-      const path = pathOf(['deliveries', 'redeliver'], { after: String(after) })
-      const { outcome, position, reason } = await call<RedeliveryResponse>('POST', path)
-      if (outcome === 'failing') throw new Error(`The redelivery has begun, and the node keeps trying. ${reason}`)
-      return {
-        taken: 'The listener has taken the first request of the redelivery.',
-        overruled: `The listener has answered that it is at position ${position}, so delivery continues from there.`,
-        'nothing-to-deliver': 'There is no command to send again.',
-      }[outcome]
-    },
-  }
 }

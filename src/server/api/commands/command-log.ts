@@ -22,6 +22,7 @@ import { ProblemResponse, Refusal } from '../http/problem.ts'
 import { type AddRoute, eventStream } from '../http/route.ts'
 import { closed, LastEventId, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
+import { withText } from './command-text.ts'
 import { LoggedCommandResponse } from './schemas.ts'
 
 /** Limit on the bytes of a page of commands. A larger command gets its own page. */
@@ -35,6 +36,7 @@ const ReadQuery = Type.Object(
     wait: Type.Optional(
       Type.String({ description: '0ms to 60s: how long to wait for a command when there is none yet' }),
     ),
+    text: Type.Optional(Type.Enum(['true', 'false'], { description: 'Whether `text` replaces `command`' })),
     timeout: Timeout,
     lastEventId: LastEventId,
   },
@@ -63,7 +65,7 @@ export function addCommandLog(route: AddRoute, context: ApiContext): void {
     const after = lastEventIdOf(headers, query) ?? parseAfterIndex(query)
     const open = () => {
       refuseUnknown(node, after)
-      return commandsAfter(node, after)
+      return commandsAfter(node, after, formatOf(query))
     }
     if (isAhead(node, after)) return sendEvents(reply, streamOf(whenConfirmed(node, open), reply, context), context)
     // A read before the stream begins lets the request fail if the log is compacted.
@@ -73,7 +75,7 @@ export function addCommandLog(route: AddRoute, context: ApiContext): void {
       () => read(node, after).then(() => ({ body: '' })),
       () => {},
     )
-    return sendEvents(reply, streamOf(commandsAfter(node, after), reply, context), context)
+    return sendEvents(reply, streamOf(commandsAfter(node, after, formatOf(query)), reply, context), context)
   }
 
   async function page({ query }: Request, reply: FastifyReply, timeoutMs: number): Promise<void> {
@@ -83,7 +85,7 @@ export function addCommandLog(route: AddRoute, context: ApiContext): void {
     const release = waitMs === 0 ? () => {} : streams.take()
     try {
       if (isAhead(node, after)) await catchUp(node, after, timeoutMs)
-      await poll(context, reply, after, limit, waitMs)
+      await poll(context, reply, { after, limit, waitMs, format: formatOf(query) })
     } finally {
       release()
     }
@@ -121,6 +123,13 @@ export function addCommandLog(route: AddRoute, context: ApiContext): void {
 }
 
 type Request = FastifyRequest<{ Querystring: ReadQuery }>
+
+/** Returns the JSON of a command in an answer. */
+type Format = (command: Command) => Buffer
+
+function formatOf({ text }: ReadQuery): Format {
+  return text === 'true' ? (command) => Buffer.from(JSON.stringify(withText(command))) : jsonOf
+}
 
 function parseAfterIndex({ after }: ReadQuery): number {
   return after === undefined ? 0 : indexOf('after', after)
@@ -160,14 +169,15 @@ async function catchUp(node: Node, after: number, timeoutMs: number): Promise<vo
   refuseUnknown(node, after)
 }
 
+interface Poll {
+  readonly after: number
+  readonly limit: number
+  readonly waitMs: number
+  readonly format: Format
+}
+
 /** Answers with the commands after the index `after` as soon as there is one, or with none after `waitMs`. */
-async function poll(
-  context: ApiContext,
-  reply: FastifyReply,
-  after: number,
-  limit: number,
-  waitMs: number,
-): Promise<void> {
+async function poll(context: ApiContext, reply: FastifyReply, { after, limit, waitMs, format }: Poll): Promise<void> {
   const { node, answers } = context
   const end = endOf(context, reply.raw)
   const deadlineMs = performance.now() + waitMs
@@ -175,7 +185,7 @@ async function poll(
   const build = async () => {
     const { commands, through } = await node.readCommitted(at, limit, pageBytes)
     const read = { commands, through: Math.max(at, through) }
-    return { ...read, body: pageOf(read) }
+    return { ...read, body: pageOf(read, format) }
   }
   for (;;) {
     const leftMs = await answers.make(reply, 'read', build, ({ commands, through, body }) => {
@@ -190,8 +200,8 @@ async function poll(
 }
 
 /** Returns the JSON body of an answer with these commands. */
-function pageOf({ commands, through }: CommittedRead): Buffer {
-  const parts = commands.flatMap((command, at) => [Buffer.from(at === 0 ? '' : ','), jsonOf(command)])
+function pageOf({ commands, through }: CommittedRead, format: Format): Buffer {
+  const parts = commands.flatMap((command, at) => [Buffer.from(at === 0 ? '' : ','), format(command)])
   return Buffer.concat([Buffer.from('{"commands":['), ...parts, Buffer.from(`],"through":${through}}`)])
 }
 
@@ -201,14 +211,15 @@ function read(node: Node, after: number): Promise<CommittedRead> {
 }
 
 /** Returns the source of events for the commands after `start`. */
-function commandsAfter(node: Node, start: number): NextEvents {
+function commandsAfter(node: Node, start: number, format: Format): NextEvents {
   let after = start
   const build = async () => {
     const { commands, through } = await read(node, after)
     const end = Math.max(after, through)
+    const events = commands.flatMap((command) => eventOf(command, format))
     // An id without data is not an event, but the client resumes after it. Otherwise it would resume from an older
     // index, which may be compacted by then.
-    return { body: commands.length === 0 ? `:\nid: ${end}\n\n` : Buffer.concat(commands.flatMap(eventOf)), end }
+    return { body: commands.length === 0 ? `:\nid: ${end}\n\n` : Buffer.concat(events), end }
   }
   return async (signal, budgeted) => {
     await node.waitCommitted(after, heartbeatMs, signal)
@@ -219,8 +230,8 @@ function commandsAfter(node: Node, start: number): NextEvents {
 }
 
 /** Returns the bytes of the server-sent event for a command. */
-function eventOf(command: Command): readonly Uint8Array[] {
-  const json = jsonOf(command)
+function eventOf(command: Command, format: Format): readonly Uint8Array[] {
+  const json = format(command)
   // JSON has line breaks only between tokens, where a space means the same.
   for (const lineBreak of ['\n', '\r']) {
     for (let at = json.indexOf(lineBreak); at !== -1; at = json.indexOf(lineBreak, at + 1)) json.write(' ', at)

@@ -40,6 +40,7 @@ export const LoggedCommandResponse = Type.Object(
       ),
     ),
     command: Type.Optional(Type.Unknown({ description: 'A command that was proposed as JSON' })),
+    text: Type.Optional(Type.String({ description: 'The exact text of a command that was proposed as JSON' })),
     bytes: Type.Optional(Type.String({ description: 'A command that was proposed as bytes, in base64' })),
     skipped: Type.Optional(
       Type.Literal(true, { description: 'The cluster skips this command, so no application gets it' }),

@@ -2,7 +2,7 @@
 // continues from a position in the log of another cluster, such as the cluster before a restore.
 
 import { CompactedError } from '../../base/errors.ts'
-import { type Entry, isCommand } from '../../raft/entry.ts'
+import { type CommandKind, type Entry, isCommand } from '../../raft/entry.ts'
 import { dueOf } from '../../store/schedules.ts'
 import type { CommittedRead, LoggedCommand } from '../contract.ts'
 import type { KeptCommands } from '../ports.ts'
@@ -88,13 +88,16 @@ async function readKept(core: Uses, kept: KeptCommands, page: Page): Promise<Com
   return { commands, through: last + (gaps.find(({ end, half }) => last > end && last < end + half)?.half ?? 0) }
 }
 
-/** Appends the entry to `commands` if it is a command for the application, and notes whether it was skipped. */
-function addCommand(commands: LoggedCommand[], entry: Entry, { store, kept }: Uses): void {
-  if (!isCommand(entry)) return
+/** Appends the entry to `commands` if it is a command for the application. */
+function addCommand(commands: LoggedCommand[], entry: Entry, core: Uses): void {
+  if (isCommand(entry)) commands.push(loggedCommandOf(entry, core))
+}
+
+export function loggedCommandOf(entry: Entry & { readonly kind: CommandKind }, { store, kept }: Uses): LoggedCommand {
   const { index, term, timestampMs, kind, payload, key, traceparent } = entry
   const skipped = store.skips.skipOf(index) !== null || kept?.skipped.has(index) === true
   const schedule = dueOf(entry)
-  commands.push({ index, term, timestampMs, kind, payload, key, traceparent, skipped, ...(schedule && { schedule }) })
+  return { index, term, timestampMs, kind, payload, key, traceparent, skipped, ...(schedule && { schedule }) }
 }
 
 /** Returns the error for a read from a position of another cluster, or of this cluster before a restore. */

@@ -477,8 +477,9 @@ Failures that the cluster survives: 1 before the change, 0 during it, 0 after it
 
 describe('commands', () => {
   const timestamp = place.timestamp
+  const text = '{"b": 1.10,\n\t"2":"\u009b2J", "1":12345678901234567890}'
   const commands = [
-    { index: 42, term: 3, timestamp, key: 'k', command: { a: [1] } },
+    { index: 42, term: 3, timestamp, key: 'k', text },
     { index: 44, term: 3, timestamp, bytes: 'AP8=', skipped: true },
   ]
   const sent = commands
@@ -496,7 +497,8 @@ describe('commands', () => {
 
   it('`commands` prints new commands, resumes after a lost connection, and ends when its position is compacted', async () => {
     const { exitCode, stdout, stderr, requests } = await run(['commands'], answers())
-    assert.equal(stdout, `42  3  ${timestamp}  {"a":[1]}  key k\n44  3  ${timestamp}  (skipped) bytes AP8=\n`)
+    const printed = String.raw`{"b": 1.10,\n\t"2":"\u009b2J", "1":12345678901234567890}`
+    assert.equal(stdout, `42  3  ${timestamp}  ${printed}  key k\n44  3  ${timestamp}  (skipped) bytes AP8=\n`)
     assert.deepEqual(
       [exitCode, stderr],
       [1, 'raft-sidecar: Gone; use --after 99 to begin with the first command that this node still holds\n'],
@@ -513,12 +515,13 @@ describe('commands', () => {
 
   it('`commands --after` begins after an index, and --json prints one line per command', async () => {
     const { stdout, requests } = await run(['commands', '--after', '0', '--json'], answers())
-    assert.equal(requests[0]?.query.after, '0')
+    assert.deepEqual([requests[0]?.query.after, requests[0]?.query.text], ['0', 'true'])
     const lines = stdout.split('\n')
+    assert.ok(lines[0]?.endsWith(String.raw`"command":{"b": 1.10,  "2":"\u009b2J", "1":12345678901234567890}}`))
     assert.deepEqual(
       lines.slice(0, 2).map((line) => JSON.parse(line)),
       [
-        { index: 42, term: 3, timestamp, key: 'k', traceparent: null, skipped: false, command: { a: [1] } },
+        { index: 42, term: 3, timestamp, key: 'k', traceparent: null, skipped: false, command: JSON.parse(text) },
         { index: 44, term: 3, timestamp, key: null, traceparent: null, skipped: true, bytes: 'AP8=' },
       ],
     )

@@ -52,6 +52,10 @@ const large: Readonly<Record<string, readonly Burst[]>> = {
   listSchedules: [page(`GET /v1/schedules?${wait}`)],
   getSchedule: [page(`GET /v1/schedules/s0?${wait}`, { atLeast: 900_000 })],
   readCommands: [page(`GET /v1/commands?${wait}`, { atLeast: 900_000 }), stream('GET /v1/commands', 4_000_000)],
+  recentCommands: [
+    page(`GET /v1/commands/recent?${wait}`, { atLeast: 50 }),
+    page(`GET /v1/commands/recent?search=unknown&${wait}`, { atLeast: 50 }),
+  ],
   propose: [page(`POST /v1/commands?${wait}`, { body: '200000', atLeast: 200_000 })],
   proposeBatch: [page(`POST /v1/commands/batch?${wait}`, { body: '1e5\n1e5', headers: lines, atLeast: 200_000 })],
   downloadSnapshot: [page(`GET /v1/snapshot?${wait}`)],

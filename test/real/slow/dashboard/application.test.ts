@@ -56,12 +56,12 @@ test('an operator follows a problem to the answers that differ, and repairs the 
     return seat > 20 && (await page.getByText(/^Commands per second[1-9]/).count()) > 0
   })
   await page.getByRole('link', { name: 'Earlier commands' }).click()
-  await sees(page, 'Commands through entry')
+  await sees(page, 'Commands before entry')
 
   // One page of the API holds only two of these.
   for (const large of ['F1', 'F2', 'F3']) await client.propose({ seat: large, user: 'max', note: 'x'.repeat(400_000) })
   await page.getByRole('link', { name: 'Newest commands' }).click()
-  await rowsOf(page, 'Commands').first().getByText('F3', { exact: true }).waitFor()
+  await rowsOf(page, 'Commands').first().getByText('"seat":"F3"').waitFor()
   await assertFlawless(page)
 })
 

@@ -75,7 +75,7 @@ test('an open delivery outlasts newer ones, and only an operator can redeliver f
   const second = await propose('B')
   const page = await openPage(t, `${apiUrl}/#/application`)
   await deliveryOf(page, second).getByText('204 taken').click()
-  await sees(page, '"B"')
+  await deliveryOf(page, second).getByText('"B"').waitFor()
   const later = [...'CDEFGHIJKL']
   for (const order of later) await propose(order)
   await deliveryOf(page, first).waitFor({ state: 'detached' })

@@ -41,6 +41,45 @@ test('committed commands are read in order, with every field that the log has', 
   assert.equal(reply.headers['content-type'], 'application/json; charset=utf-8')
 })
 
+test('with `text`, a page and a stream have the exact text of each command', async (t) => {
+  const { node, send, port } = await startWith(t, 0)
+  const text = ' {"b": 1.10,\r\n\t"1": "\\u00e9é"}\n'
+  node.commit(text, { key: 'k"\\', traceparent, schedule: { name: 'daily', dueMs: Date.parse(timestamp) } })
+  node.commit('', { kind: 'bytes', payload: Buffer.from([0, 255, 16]), skipped: true })
+  const place = { term: 3, timestamp }
+  const commands = [
+    { index: 1, ...place, key: 'k"\\', traceparent, schedule: { name: 'daily', due: timestamp }, text },
+    { index: 2, ...place, bytes: 'AP8Q', skipped: true },
+  ]
+  assert.deepEqual((await send('GET', '/v1/commands?text=true')).json, { commands, through: 2 })
+  const [event] = await (await openEvents(t, port, '/v1/commands?text=true')).take(1)
+  assert.deepEqual(JSON.parse(event?.data ?? ''), commands[0])
+})
+
+test('the recent commands have their exact text, and say which keys a client has numbered', async (t) => {
+  const { node, send } = await startWith(t, 0)
+  const key = '~0123456789abcdef.2.1'
+  node.commit('1.10', { key })
+  node.commit('[ ]', { key: '~mine' })
+  const rest = {
+    earlier: 1,
+    commandBeforeLog: null,
+    missing: [{ index: 9, by: 'index', reason: 'not-reached' }],
+  } as const
+  node.findCommands = async (search) => {
+    assert.deepEqual(search, { text: '9', before: 3, limit: 2 })
+    return { commands: node.log.toReversed(), ...rest }
+  }
+  assert.deepEqual((await send('GET', '/v1/commands/recent?search=9&before=3&limit=2')).json, {
+    commands: [
+      { index: 2, term: 3, timestamp, key: '~mine', text: '[ ]' },
+      { index: 1, term: 3, timestamp, key, text: '1.10', isKeyNumbered: true },
+    ],
+    ...rest,
+  })
+  assert.equal((await send('GET', '/v1/commands/recent?before=now')).status, 400)
+})
+
 const pages: readonly [query: string, indexes: readonly number[], through: number][] = [
   ['?after=0', [1, 2, 3, 4, 5], 5],
   ['?after=3', [4, 5], 5],
