@@ -43,7 +43,7 @@ export function measuredDuration(ms: number): string {
   return ms < 10_000 ? `${Math.round(ms / 100) / 10}s` : shortDuration(ms)
 }
 
-/** Such as `2 days`, for sentences. By default it is rounded down, so that nothing ends earlier than it says. */
+/** Such as `2 days`, for sentences. By default it is rounded down. */
 export function durationInWords(ms: number, round = Math.floor): string {
   const units = Object.entries({ day: unitsMs.d, hour: unitsMs.h, minute: unitsMs.m })
   const [unit, unitMs] = units.find(([, each]) => ms >= 2 * each || ms === each) ?? ['second', unitsMs.s]

@@ -11,6 +11,7 @@ import { useLive } from './node/live.ts'
 import { Dialogs } from './parts/action.tsx'
 import { Empty, Title } from './parts/card.tsx'
 import { Icon, Logo } from './parts/icon.tsx'
+import { isCutOff } from './parts/problems.tsx'
 import { SearchBox } from './parts/search-box.tsx'
 import { ApplicationPage, hasApplication } from './views/application/application.tsx'
 import { Cluster, largestQueues } from './views/cluster/cluster.tsx'
@@ -71,6 +72,7 @@ export function App() {
       ? status.value !== undefined && hasApplication(status.value)
       : seesJobs || name === '' || name === 'cluster'
   const hasProblem = status.value !== undefined && membersWithProblem(status.value).has(status.value.id)
+  const mayBeOld = !isLost && status.value !== undefined && isCutOff(status.value)
   const isReady = status.value !== undefined && (seesJobs || caller.error !== null)
   return (
     <AccessContext.Provider value={access}>
@@ -122,6 +124,16 @@ export function App() {
             <span>
               <strong>{status.error?.message}</strong>{' '}
               {status.atMs > 0 && `This page shows the state of ${dateTime(status.atMs)}. `}It keeps trying.
+            </span>
+          </p>
+        )}
+        {mayBeOld && (
+          <p class="connection" role="alert">
+            <Icon name="critical" />
+            <span>
+              <strong>The data on this page may be old.</strong> {status.value?.id} is not in contact with a leader that
+              has a majority.{' '}
+              {section !== '' && section !== 'cluster' && <a href={linkTo(['cluster'])}>See the cluster</a>}
             </span>
           </p>
         )}

@@ -35,8 +35,9 @@ export function relative(time: string): string {
   return aheadMs > 0 ? `in ${age(time)}` : `${age(time)} ago`
 }
 
+/** Rounded to the nearest unit, so that a new wait of three days says 3 days. */
 export function timeLeft(until: string): string {
-  return durationInWords(Date.parse(until) - Date.now())
+  return durationInWords(Date.parse(until) - Date.now(), Math.round)
 }
 
 export function dateTime(time: string | number): string {

@@ -30,7 +30,7 @@ export function waitText({ kind, name, until, messages = [name] }: Wait, nowMs: 
 }
 
 function timeLeft(ms: number): string {
-  return ms <= 0 ? 'due now' : `${durationInWords(ms)} left`
+  return ms <= 0 ? 'due now' : `${durationInWords(ms, Math.round)} left`
 }
 
 /**

@@ -13,8 +13,11 @@ export interface Question {
   /** The label of the button that agrees. */
   readonly agree: string
   readonly isDangerous?: boolean
-  /** Resolves with a sentence that says what has happened. When it rejects, the question stays open. */
-  readonly run: (fields: FormData) => Promise<string>
+  /**
+   * Resolves with a sentence that says what has happened. If the question is outdated, it changes nothing, and resolves
+   * with the question to ask instead. Then, and when it rejects, the dialog stays open and keeps what was typed.
+   */
+  readonly run: (fields: FormData) => Promise<string | Question>
 }
 
 interface Message {
@@ -40,10 +43,11 @@ export function Button({ children, kind, act }: ActionProps) {
   async function click(): Promise<void> {
     if (isBusy) return
     setBusy(true)
+    const address = location.hash
     try {
       const outcome = await act()
       if (typeof outcome === 'string') report(outcome, false)
-      else ask(outcome)
+      else if (location.hash === address) ask(outcome)
     } catch (error) {
       report((error as Error).message, true)
     }
@@ -66,6 +70,12 @@ export function Dialogs() {
   const [message, setMessage] = useState<Message | null>(null)
   ask = setQuestion
   tell = setMessage
+  // Over another view, a question would seem to be about that view.
+  useEffect(() => {
+    const close = () => setQuestion(null)
+    addEventListener('hashchange', close)
+    return () => removeEventListener('hashchange', close)
+  }, [])
   useEffect(() => {
     if (message === null || message.isError) return
     const timer = setTimeout(() => setMessage(null), messageMs)
@@ -101,8 +111,13 @@ function Dialog({ question, closed }: { readonly question: Question; readonly cl
     if (isBusy) return
     setBusy(true)
     try {
-      report(await question.run(new FormData(event.target as HTMLFormElement)), false)
-      dialog.current?.close()
+      const outcome = await question.run(new FormData(event.target as HTMLFormElement))
+      setError(null)
+      if (typeof outcome === 'string') {
+        report(outcome, false)
+        dialog.current?.close()
+      } else if (dialog.current?.open) ask(outcome)
+      else report('Nothing was changed, because the question was outdated. Try again.', true)
     } catch (failure) {
       const { message } = failure as Error
       if (dialog.current?.open) setError(message)

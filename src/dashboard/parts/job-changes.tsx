@@ -64,7 +64,7 @@ function questionOf(
   const jobs = quantity(count, 'job')
   const ends = change === 'run' ? waitEndsOf(seen) : []
   const isPartial = change === 'run' && seen.length < count
-  const agree = change === 'run' ? `Run ${jobs} now` : `${label} ${jobs}`
+  const phrase = (subject: string) => (change === 'run' ? `Run ${subject} now` : `${label} ${subject}`)
   const only = count === 1 ? seen[0] : undefined
   const loss =
     change === 'cancel' &&
@@ -111,7 +111,8 @@ function questionOf(
   const isDangerous = change === 'cancel' || messageWaits + risky > 0 || ends.some(({ timesOut }) => timesOut)
   if (risky > 0 && risky < count)
     return { title: `${label} ${number(count - risky)} of ${jobs}?`, agree: label, body, run }
-  return { title: `${agree}?`, agree, isDangerous, body, run }
+  const subject = only ? `the job ${only.id} of ${only.queue}` : jobs
+  return { title: `${phrase(subject)}?`, agree: phrase(jobs), isDangerous, body, run }
 }
 
 interface RiskProps {
@@ -171,7 +172,7 @@ async function withPresentRisks(jobs: readonly ShownJob[]): Promise<readonly Sho
 }
 
 /** Refuses a retry that has become risky while the confirmation dialog was open. */
-export async function refuseNewRisks(shown: readonly ShownJob[]): Promise<void> {
+async function refuseNewRisks(shown: readonly ShownJob[]): Promise<void> {
   if ((await withPresentRisks(shown.filter((job) => !isRisky(job)))).some(isRisky))
     throw new Error(
       'A parent or onFailure has used a failure meanwhile, so nothing was changed. Go back, and ask again.',
@@ -186,12 +187,12 @@ function outcomeOf(change: JobAction, count: number, skipped: number, why: strin
 
 /**
  * Retries, runs or cancels the given jobs, and skips those whose state has changed since they were shown. Returns a
- * confirmation dialog first, except for one job without risk.
+ * confirmation dialog first, except for one job without risk, unless `alwaysAsks` is set.
  */
 export async function changeJobs(
   change: JobAction,
   shown: readonly ShownJob[],
-  changed = () => {},
+  { changed = () => {}, alwaysAsks = false } = {},
 ): Promise<string | Question> {
   const all = change === 'retry' ? await withPresentRisks(shown) : shown
   async function run(jobs: readonly ShownJob[]): Promise<string> {
@@ -209,7 +210,7 @@ export async function changeJobs(
     changed()
     return outcomeOf(change, jobs.length - refused.length, refused.length, why)
   }
-  if (all.length <= 1 && !all.some((job) => asksFirst(change, job))) return await run(all)
+  if (!alwaysAsks && all.length <= 1 && !all.some((job) => asksFirst(change, job))) return await run(all)
   const others = all.filter((job) => !isRisky(job))
   const concerned = { count: all.length, seen: all, risky: all.length - others.length }
   return questionOf(change, concerned, async (fields) => {
@@ -229,6 +230,8 @@ export async function changeMatching(change: JobAction, queue: string, filter: Q
   const { jobs: seen, count = 0 } = await read({ count: 'true' })
   const [newest] = seen
   if (newest === undefined) return 'No job matches any more.'
+  // The dialog names a single job, so the change must not reach another job that matches later.
+  if (count === 1) return await changeJobs(change, [newest], { alwaysAsks: true })
   const to = new Date(Date.parse(newest.at) + 1).toISOString()
   const { count: messageWaits = 0 } =
     change === 'run' ? await read({ to, waitsForMessage: 'true', count: 'true', limit: '1' }) : {}

@@ -37,6 +37,11 @@ export function outageWords(status: ShownStatus): string | null {
   return outage && words[outage]
 }
 
+/** Whether the node is out of contact with a majority. Its store, which the views read, may then lack changes. */
+export function isCutOff({ leader, problems }: ShownStatus): boolean {
+  return leader === null || problems.some(({ name }) => name === 'no-leader' || name === 'no-quorum')
+}
+
 /** Lists the problems with their remedy buttons, in the node's order: the worst problem first. */
 export function Problems({ problems, openQueue, isInApplication = false }: ProblemsProps) {
   const { seesJobs } = useAccess()

@@ -44,7 +44,8 @@ export function SchedulesPage({ query }: { readonly query: Query }) {
                           'a command'
                         ),
                     },
-                    { name: 'Last run', cell: ({ last }) => timeOr(last, 'never') },
+                    // The cluster does not count "Run now" as a run of the schedule.
+                    { name: 'Last regular run', cell: ({ last }) => timeOr(last, 'none') },
                     {
                       name: 'Next run',
                       cell: ({ next, isPaused, isPausedByRestore }) => {

@@ -54,8 +54,13 @@ test('an instance that differs is not shown as ok', () => {
   assert.match(statusScreen(status, sinceMs), /^n3 .* DIFFERS /m)
 })
 
-test('the command line and the dashboard both round the time that is left down', () => {
-  const until = new Date(Date.now() + 2.9 * 86_400_000).toISOString()
-  assert.equal(waitText({ kind: 'message', name: 'paid', until }, Date.now()), 'waits for paid, 2 days left')
-  assert.equal(timeLeft(until), '2 days')
+test('the command line and the dashboard both round the time that is left to the nearest unit', () => {
+  for (const [days, text] of [
+    [2.9, '3 days'],
+    [2.4, '2 days'],
+  ] as const) {
+    const until = new Date(Date.now() + days * 86_400_000).toISOString()
+    assert.equal(waitText({ kind: 'message', name: 'paid', until }, Date.now()), `waits for paid, ${text} left`)
+    assert.equal(timeLeft(until), text)
+  }
 })

@@ -9,6 +9,7 @@ import { withTypedJson } from './typed-json.ts'
 
 export function sendMessage(job: ShownJob): Question {
   const awaited = awaitedMessages(job)
+  const awaitedText = some(awaited.map((name) => `“${name}”`))
   return {
     title: `Send a message to ${job.id}`,
     agree: 'Send',
@@ -16,7 +17,7 @@ export function sendMessage(job: ShownJob): Question {
       <>
         <p>
           {awaited.length > 0
-            ? `The job waits for ${some(awaited.map((name) => `“${name}”`))}. `
+            ? `The job waits for ${awaitedText}. `
             : 'The job waits for no message now. It keeps this one until its handler asks for it. '}
           Only the first message of a name counts, and it cannot be taken back.
         </p>
@@ -28,10 +29,25 @@ export function sendMessage(job: ShownJob): Question {
           Value, as JSON
           <textarea name="value" rows={6} spellcheck={false} placeholder="null" />
         </label>
+        {awaited.length > 0 && (
+          <p>
+            <label>
+              <input type="checkbox" name="early" /> This message is for a later wait
+            </label>
+          </p>
+        )}
       </>
     ),
     async run(fields) {
       const name = String(fields.get('name'))
+      if (!awaited.includes(name)) {
+        if (name !== name.trim())
+          throw new Error(`Nothing was sent: the name “${name}” begins or ends with a space. Remove the space.`)
+        if (awaited.length > 0 && !fields.has('early'))
+          throw new Error(
+            `Nothing was sent: the job waits for ${awaitedText}, not for “${name}”. Correct the name, or choose “This message is for a later wait”.`,
+          )
+      }
       const value = String(fields.get('value')).trim() || 'null'
       const body = `{"then":[${withTypedJson({ sendMessage: job.id, queue: job.queue, name }, 'value', value)}]}`
       const { results } = await call<{ readonly results: readonly [Pick<SentMessageResponse, 'status'>] }>(

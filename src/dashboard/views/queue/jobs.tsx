@@ -130,7 +130,7 @@ function List({ queue, filter, after }: ListProps) {
           const concerned = chosen.filter((job) => changesFor(job.state).includes(change))
           return (
             concerned.length > 0 && (
-              <Button key={change} act={() => changeJobs(change, concerned, () => setSelected([]))}>
+              <Button key={change} act={() => changeJobs(change, concerned, { changed: () => setSelected([]) })}>
                 {changes[change].label}: {count(concerned.length)} selected
               </Button>
             )

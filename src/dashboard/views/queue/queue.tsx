@@ -5,7 +5,7 @@ import type { QueueDiagnosis, QueueResponse } from '../../node/answers.ts'
 import { localPath } from '../../node/call.ts'
 import { useLive } from '../../node/live.ts'
 import { Button } from '../../parts/action.tsx'
-import { Loaded, Title } from '../../parts/card.tsx'
+import { Badge, Loaded, Title } from '../../parts/card.tsx'
 import { Problems } from '../../parts/problems.tsx'
 import { askToDeleteQueue, editSettings, setPaused } from '../../parts/queue-changes.tsx'
 import { QueueState } from '../../parts/queue-state.tsx'
@@ -24,6 +24,7 @@ interface QueueViewProps {
 export function QueueView({ name, showsJobs, query }: QueueViewProps) {
   const live = useLive<QueueResponse>(localPath(['queues', name]))
   const diagnosis = useLive<QueueDiagnosis>(localPath(['queues', name, 'diagnosis'])).value
+  const status = diagnosis?.status
   const isPaused = live.value?.settings.paused
   const { search, name: jobName, group, unique, from, to } = query
   const kept = showsJobs ? { search, name: jobName, group, unique, from, to } : {}
@@ -36,15 +37,17 @@ export function QueueView({ name, showsJobs, query }: QueueViewProps) {
       <Title
         name={name}
         above={[['Overview', '#/']]}
-        badge={diagnosis?.status && <QueueState queue={diagnosis.status} />}
+        badge={status === null ? <Badge tone="quiet">does not exist</Badge> : status && <QueueState queue={status} />}
       >
-        {isPaused !== undefined && (
+        {status && isPaused !== undefined && (
           <Button act={() => setPaused(name, !isPaused)}>{isPaused ? 'Resume' : 'Pause'}</Button>
         )}
         <Button act={() => editSettings(name)}>Settings…</Button>
-        <Button kind="danger" act={() => askToDeleteQueue(name)}>
-          Delete…
-        </Button>
+        {status && (
+          <Button kind="danger" act={() => askToDeleteQueue(name)}>
+            Delete…
+          </Button>
+        )}
       </Title>
       <nav class="tabs" aria-label="Jobs by state">
         <a href={queueLink(name)} aria-current={!showsJobs && 'page'}>

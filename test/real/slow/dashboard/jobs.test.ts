@@ -280,7 +280,7 @@ test('a waiting workflow names its wait, and says whether a message is accepted,
 }, async (t) => {
   const orders = await startOrders(t, client, 'waiting', { a: 'Leeds', b: 'Leeds' })
   const page = await open(t, 'queues/waiting/jobs')
-  await sees(page, 'waits for paid, 2 days left')
+  await sees(page, 'waits for paid, 3 days left')
   await show(page, 'queues/waiting/jobs/a')
   await stepOf(page, 'paid').getByText('Times out').waitFor()
   assert.deepEqual(await page.locator('[aria-current=step] b').allTextContents(), ['paid'])
@@ -292,6 +292,16 @@ test('a waiting workflow names its wait, and says whether a message is accepted,
   await orders.queue.configure({ paused: true })
   await press(page, 'Send a message…')
   await page.getByLabel('Value, as JSON').fill('{"id": 12345678901234567890}')
+  for (const [name, reason] of [
+    ['paid ', 'begins or ends with a space'],
+    ['Paid', 'the job waits for “paid”, not for “Paid”'],
+  ] as const) {
+    await page.getByLabel('Name', { exact: true }).fill(name)
+    await press(page, 'Send')
+    await page.getByRole('alert').getByText(reason).waitFor()
+  }
+  assert.equal((await api('GET jobs/waiting/a')).messages, undefined)
+  await page.getByLabel('Name', { exact: true }).fill('paid')
   await agree(page, 'Send', 'The message “paid” is accepted.')
   await stepOf(page, 'paid').getByText('12345678901234567890').waitFor()
   const refuses = async (reason: string) => {
@@ -304,7 +314,12 @@ test('a waiting workflow names its wait, and says whether a message is accepted,
   await refuses('is a duplicate')
 
   await show(page, 'queues/waiting/jobs/b')
-  await stepOf(page, 'paid').getByText('2 days left').waitFor()
+  await stepOf(page, 'paid').getByText('3 days left').waitFor()
+  await press(page, 'Send a message…')
+  await page.getByLabel('Name', { exact: true }).fill('delivered')
+  await page.getByLabel('This message is for a later wait').check()
+  await agree(page, 'Send', 'The job keeps it until its handler waits for this name.')
+  await page.reload()
   await press(page, 'Run now…')
   await page.getByRole('dialog').getByText('The wait for “paid” times out.').waitFor()
   await agree(page, 'Run 1 job now', 'Made 1 job due now.')
@@ -531,6 +546,14 @@ test('a queue is paused, resumed and retried from its problems, configured, and 
   assert.deepEqual(await statesOf('mails'), {})
 })
 
+test('a queue that does not exist says so, and cannot be paused or deleted until it does', { skip }, async (t) => {
+  const page = await open(t, 'queues/unused')
+  for (const text of ['does not exist', 'No worker takes the jobs of this queue.']) await sees(page, text)
+  assert.deepEqual(await page.locator('.title button').allTextContents(), ['Settings…'])
+  await client.queue('unused').add(1)
+  for (const name of ['Pause', 'Delete…']) await page.getByRole('button', { name, exact: true }).waitFor()
+})
+
 test('an operator runs a schedule and revokes a lock, and the record shows who did it', { skip }, async (t) => {
   const signal = await hold('jobs/import')
   const page = await open(t, 'schedules', 'operator')
@@ -539,6 +562,8 @@ test('an operator runs a schedule and revokes a lock, and the record shows who d
   await press(page, 'Run now…')
   await agree(page, 'Run now', /Added the job .* to reports/)
   assert.equal((await api('GET jobs/reports')).jobs[0].data, 7)
+  assert.equal(await page.locator('td[data-name="Last regular run"]').count(), 1)
+  assert.equal(await page.getByText(/Last run|never/).count(), 0)
   await press(page, 'Pause')
   await sees(page, /^paused$/)
   await press(page, 'Resume…')

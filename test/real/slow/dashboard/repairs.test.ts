@@ -1,4 +1,4 @@
-// Held jobs and risky retries in a real browser. Each test has its own queues.
+// Held jobs, risky retries, and jobs that change while a dialog is open, in a real browser. Each test has its own queues.
 
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
@@ -118,7 +118,7 @@ test('a retry stops if the parent ends while its question is open', { skip }, as
     await dialog.waitFor()
     await orders.remove('order')
     await press(dialog, way === 'edited' ? 'Save and retry' : 'Retry 2 jobs')
-    await dialog.getByText('has used a failure meanwhile, so nothing was changed').waitFor()
+    await dialog.getByText(way === 'edited' ? 'A retry has a new risk' : 'has used a failure meanwhile').waitFor()
     assert.equal((await parts.info()).failed, 2)
   }
 })
@@ -136,4 +136,113 @@ test('a retry asks about a risk that the page does not show yet', { skip }, asyn
   await page.reload()
   await press(page, 'Retry')
   await page.getByRole('dialog').getByText('The parent of this job has ended or has used its failure').waitFor()
+})
+
+/** Adds the job `a`, whose attempts fail after a step, and opens the dialog that edits it after one attempt. */
+async function editRetrying(t: TestContext, name: string, attempts = 10) {
+  const queue = client.queue<string>(name)
+  const handler = { reserves: false, gate: Promise.resolve() }
+  const worker = queue.work(async (_, { step }) => {
+    await handler.gate
+    await step('charge', () => 1)
+    if (handler.reserves) await step('reserve', () => 1)
+    throw new Error('closed')
+  }, quietly)
+  t.after(() => worker.stop())
+  const hasEnded = (count: number) => until(async () => (await queue.get('a'))?.history.length === count)
+  await queue.add('old', { id: 'a', attempts, minBackoff: '1h', maxBackoff: '1h' })
+  await hasEnded(1)
+  const page = await open(t, `queues/${name}/jobs/a`)
+  const dialog = page.getByRole('dialog', { name: 'Edit the data of a' })
+  await press(page, 'Edit data…')
+  await dialog.getByLabel('Data, as JSON').fill('"typed"')
+  const runNow = () => queue.update('a', { delay: 0 })
+  const dataNow = async () => (await queue.get('a'))?.data
+  async function refuses(reason: string): Promise<void> {
+    const before = await dataNow()
+    await press(dialog, 'Save')
+    await dialog.getByRole('alert').getByText(reason).waitFor()
+    assert.deepEqual([await dataNow(), await dialog.getByLabel('Data, as JSON').inputValue()], [before, '"typed"'])
+  }
+  return { queue, handler, page, dialog, runNow, hasEnded, dataNow, refuses }
+}
+
+test('"Edit data" keeps the text while the job runs, and saves it after that attempt', { skip }, async (t) => {
+  const { queue, handler, page, dialog, runNow, hasEnded, dataNow, refuses } = await editRetrying(t, 'retrying')
+  const gate = Promise.withResolvers<void>()
+  handler.gate = gate.promise
+  await runNow()
+  await until(async () => (await queue.info()).running === 1)
+  await refuses('The job is running').finally(gate.resolve)
+  await hasEnded(2)
+  // One more attempt comes between the page's read and its write.
+  await page.route(
+    '**/v1/transactions',
+    async (route) => {
+      await runNow()
+      await hasEnded(3)
+      await route.continue()
+    },
+    { times: 1 },
+  )
+  await press(dialog, 'Save')
+  await sees(page, 'The data is saved. Its finished steps are kept.')
+  assert.equal(await dataNow(), 'typed')
+})
+
+test('"Edit data" keeps the text, and asks again about new steps, other data and a failure', { skip }, async (t) => {
+  const { queue, handler, page, dialog, runNow, hasEnded, dataNow, refuses } = await editRetrying(t, 'overtaken', 3)
+  await dialog.getByLabel('Start over').check()
+  handler.reserves = true
+  await runNow()
+  await hasEnded(2)
+  await refuses('Its steps or messages have changed')
+  await dialog.getByText(/all its effects: charge, reserve$/).waitFor()
+  await dialog.getByLabel('Save despite this change').check()
+
+  await queue.update('a', { data: 'from a colleague', keepSteps: true })
+  await refuses('Its data was changed.')
+  await dialog.getByText('from a colleague').waitFor()
+  await dialog.locator('input:invalid').waitFor()
+  assert.deepEqual(await flawsOf(page), [])
+  await dialog.getByLabel('Overwrite its present data').check()
+
+  await runNow()
+  await hasEnded(3)
+  await queue.configure({ paused: true })
+  await refuses('It has failed, so saving also retries it.')
+  await dialog.getByLabel('Overwrite its present data').check()
+  await press(dialog, 'Save and retry')
+  await sees(page, 'It starts over.')
+  assert.equal(await dataNow(), 'typed')
+})
+
+test('a question about one job names it, changes no other, and does not outlast its view', { skip }, async (t) => {
+  const queue = client.queue('left')
+  await queue.add(1, { id: 'a', delay: '2h' })
+  const page = await open(t, 'locks')
+  const dialog = page.getByRole('dialog', { name: 'Cancel the job a of left?' })
+  await show(page, 'queues/left/jobs?state=delayed')
+  await press(page, 'Cancel…')
+  await dialog.waitFor()
+  await page.goBack()
+  await sees(page, 'No lock is held.')
+  assert.equal(await page.locator('dialog').count(), 0)
+
+  // This question is ready only after the navigation.
+  await page.goForward()
+  const gate = Promise.withResolvers<void>()
+  await page.route('**/openapi.json', (route) => gate.promise.then(() => route.continue()))
+  await press(page, 'Settings…')
+  await show(page, 'queues/left/jobs?state=delayed&search=1')
+  gate.resolve()
+  await page.locator('[aria-disabled=false]', { hasText: 'Settings…' }).waitFor()
+  assert.equal(await page.locator('dialog').count(), 0)
+
+  await press(page, 'Cancel: all that match…')
+  await dialog.waitFor()
+  await queue.add(1, { id: 'b', delay: '1h' })
+  await press(dialog, 'Cancel 1 job')
+  await sees(page, 'Cancelled 1 job.')
+  assert.deepEqual([(await queue.get('a'))?.state, (await queue.get('b'))?.state], ['cancelled', 'delayed'])
 })

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { until } from '../../../../scripts/harness/until.ts'
 import type { ApiOptions } from '../../../../src/server/api/options.ts'
 import type { NodeStatus } from '../../../../src/server/node/contract.ts'
 import { findProblems } from '../../../../src/server/node/status/diagnosis.ts'
@@ -24,10 +25,10 @@ const openPage = usePages()
 
 async function open(t: TestContext, change: Partial<NodeStatus>, options: Partial<ApiOptions> = {}) {
   const status = nodeStatus(change)
-  const problems = () => findProblems(status, settings).map((problem) => ({ ...problem, sinceMs }))
+  const problems = (present = status) => findProblems(present, settings).map((problem) => ({ ...problem, sinceMs }))
   const { api, node, port } = await startApi(t, { problems, ...options })
   node.status = () => status
-  return { api, page: await openPage(t, `http://127.0.0.1:${port}/`) }
+  return { api, node, page: await openPage(t, `http://127.0.0.1:${port}/`) }
 }
 
 test('the overview shows a new problem without a reload, and says when it has lost its node', { skip }, async (t) => {
@@ -57,6 +58,26 @@ test('the overview does not deny the queues when it opens after the node is lost
   await sees(page, 'The node does not answer.')
   await show(page, '')
   await sees(page, 'The list of queues appears when the node answers.')
+})
+
+test('without a majority, every view says that its data may be old', { skip }, async (t) => {
+  const { page, node } = await open(t, {})
+  const warning = page.getByRole('alert').getByText('The data on this page may be old.')
+  await sees(page, 'All is well')
+  assert.equal(await warning.count(), 0)
+  const members = [member('n1'), member('n2', { reachable: false }), member('n3', { reachable: false })]
+  const leader = { id: 'n1', term: 3, self: true, appUrl: null }
+  for (const change of [{ leader: null }, { role: 'leader', leader, holdsQuorum: false }] as const) {
+    node.status = () => nodeStatus({ members, ...change })
+    await page.reload()
+    for (const address of ['', 'queues/a', 'queues/a/jobs/b', 'search', 'schedules', 'locks', 'keys', 'cluster']) {
+      await show(page, address)
+      await until(async () => (await page.title()).includes(address.split('/').at(-1) ?? ''))
+      await warning.waitFor()
+    }
+  }
+  node.status = () => nodeStatus()
+  await warning.waitFor({ state: 'detached' })
 })
 
 test('a cluster without an application has no view of it', { skip }, async (t) => {
