@@ -201,7 +201,7 @@ const folders: Readonly<Record<string, Folder>> = {
   listener: { values: [], types: [] },
   bullmq: { values: ['client'], types: ['api'] },
   machine: { values: ['client'], types: [] },
-  testing: { values: ['client', 'machine'], types: [] },
+  testing: { values: ['client', 'listener', 'machine'], types: [] },
   cli: {
     values: [
       'client',
@@ -268,8 +268,10 @@ const impure =
 /** `raft/` is synchronous. `store/` is not, because its snapshots yield to other work. */
 const asynchronous = /(?<![.\w$])(?:Promise|async|await)\b(?!\??:)/g
 
-/** The one file of another folder that `listener/` imports. It keeps the same rules. */
-const sharedWithListener = 'src/js/client/exact-json.ts'
+/** The files of another folder that `listener/` imports. They keep the same rules. */
+const sharedWithListener = ['exact-json.ts', 'hooks/fastify-plugin.ts', 'hooks/kept-body.ts'].map(
+  (path) => `src/js/client/${path}`,
+)
 
 /** `listener/` also runs in serverless runtimes, which lack these globals of Node.js. */
 const nodeGlobals = /(?<![.\w$])(?:Buffer|NodeJS|process|global|require|setImmediate)\b(?!\??:)/g
@@ -309,7 +311,7 @@ export function checkFile(file: string, source: string, routeFiles: readonly str
     const found = [...linesWith(source, impure), ...(folder === 'raft' ? linesWith(source, asynchronous) : [])]
     for (const { line, text } of found) add(line, `${folder}/ is pure: pass ${text} in, or return work for the caller`)
   }
-  if (folder === 'listener' || file === sharedWithListener)
+  if (folder === 'listener' || sharedWithListener.includes(file))
     for (const { line, text } of linesWith(source, nodeGlobals))
       add(line, `listener/ uses only Web APIs, and not ${text}`)
   if (
@@ -338,8 +340,8 @@ function checkEverywhere(file: string, { specifier }: Import, target: string | n
 
 function checkFolder(file: string, from: string, imported: Import, target: string | null): string | null {
   const { specifier, typeOnly, names } = imported
-  if (from === 'listener' && target === sharedWithListener) return null
-  if ((from === 'listener' || file === sharedWithListener) && folderOf(target ?? '') !== 'listener')
+  if (from === 'listener' && sharedWithListener.includes(target ?? '')) return null
+  if ((from === 'listener' || sharedWithListener.includes(file)) && folderOf(target ?? '') !== 'listener')
     return `listener/ uses only Web APIs: it imports only its own files, and not ${specifier}`
   if (target === null) {
     if (pureFolders.includes(from))

@@ -33,7 +33,9 @@ export type Schedule = Omit<ScheduleRequest, 'every' | 'at' | 'job'> & {
   readonly at?: Date | string
 }
 
-export interface JobAndLockCalls {
+type ScheduleOf<Command> = Schedule & { readonly command?: Command }
+
+export interface JobAndLockCalls<Command = unknown> {
   /** Returns the queue with this name. A queue needs no declaration, and this call sends nothing. */
   queue<Data = unknown, Result = unknown>(name: string): Queue<Data, Result>
   /** Lists all queues, with their counts and settings. */
@@ -58,7 +60,7 @@ export interface JobAndLockCalls {
    */
   schedule(
     name: string,
-    schedule: Schedule,
+    schedule: ScheduleOf<Command>,
     options?: CallOptions,
   ): Promise<{
     readonly name: string
@@ -72,7 +74,7 @@ export interface JobAndLockCalls {
    */
   setSchedules(
     prefix: string,
-    schedules: Readonly<Record<string, Schedule>>,
+    schedules: Readonly<Record<string, ScheduleOf<Command>>>,
     options?: CallOptions,
   ): Promise<{ readonly removed: readonly string[] }>
   /** Deletes a schedule. */

@@ -10,11 +10,11 @@ export interface SavedPosition {
   readonly timestamp: string | Date | null
 }
 
-export interface ListenerBatch {
+export interface ListenerBatch<Command = unknown> {
   /** The position that was passed to `take`. */
   readonly after: number
   /** At least one command. */
-  readonly commands: readonly ListenerCommand[]
+  readonly commands: readonly ListenerCommand<Command>[]
   /** The index of the last command. Save it together with the changes. */
   readonly position: number
   /** The timestamp of the last command. Save it beside the position. */
@@ -22,7 +22,7 @@ export interface ListenerBatch {
 }
 
 /** Returns the commands that follow the saved position. If none do, it throws, which rolls the transaction back. */
-export type TakeBatch = (saved: SavedPosition) => ListenerBatch
+export type TakeBatch<Command = unknown> = (saved: SavedPosition) => ListenerBatch<Command>
 
 const unsaved =
   '`commit` has not saved the position. Save the one that `take` returns, and check your data: each retry applies the batch again'

@@ -7,26 +7,34 @@ import { childEnvironment } from '../../common/child-environment.ts'
 import { programFile } from '../../common/package.ts'
 import { drawWebhookSecret } from '../../common/standard-webhooks.ts'
 import { windowsRefusal } from '../../common/windows.ts'
+import { refuseJsdom } from '../client/calls/refuse-jsdom.ts'
 import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
 import { type Client, createClient } from '../client/client.ts'
 import { secretOfEnvironment } from '../client/credential.ts'
+import type { CreateListenerOptions } from '../listener/listener.ts'
 import { DrainError, type DrainOptions, drain } from './drain.ts'
+import { serveListener } from './served-listener.ts'
 
 export { type AddedTestJob, type TestMachine, type TestMachineOptions, testMachine } from './test-machine.ts'
 export { DrainError, type DrainOptions }
 
-export interface SidecarOptions {
+export interface SidecarOptions<Command = unknown> {
+  /**
+   * The listener that gets the commands. Give the options of `createListener`, which need no secret here. For a
+   * listener in your own server, give its URL, and let it check signatures with the sidecar's `secret`.
+   */
+  readonly listener?: CreateListenerOptions<Command> | string
   /** For your own state machine: the port on 127.0.0.1 at which its hooks listen. */
   readonly appPort?: number
   /** The path of these hooks. Default: /raft. */
   readonly hooks?: string
 }
 
-export interface TestSidecar {
-  /** The address of the API and the dashboard, for `createClient({ url })` or RAFT_SIDECAR_URL. */
+export interface TestSidecar<Command = unknown> {
+  /** The address of the API and the dashboard, for `createClient<Command>({ url })` or RAFT_SIDECAR_URL. */
   readonly url: string
-  readonly client: Client
-  /** Signs the node's requests, so give it to your hooks. It is this process's `APP_SECRET`, or else a new one. */
+  readonly client: Client<Command>
+  /** Signs the node's requests, so give it to your server. It is this process's `APP_SECRET`, or else a new one. */
   readonly secret: string
   /**
    * Skips delays, backoffs, sleeps and the timeouts of messages, in the order of their times, and lifts rate limits
@@ -52,12 +60,21 @@ const maxLogLength = 4000
  * Starts a real node with empty data, on a free port. It does not keep the process alive. It stops when the process
  * ends.
  */
-export async function startSidecar(options?: SidecarOptions): Promise<TestSidecar> {
-  const { appPort, hooks } = refuseUnknown('startSidecar', options, { appPort: true, hooks: true })
+export async function startSidecar<Command = unknown>(
+  options?: SidecarOptions<Command>,
+): Promise<TestSidecar<Command>> {
+  const known = { appPort: true, hooks: true, listener: true }
+  const { appPort, hooks, listener } = refuseUnknown('startSidecar', options, known)
+  const hasHooks = (appPort ?? hooks) !== undefined
+  if (hasHooks && listener !== undefined)
+    throw new TypeError('Cannot start a sidecar with both hooks and a listener: leave out `appPort` and `hooks`')
   const refusal = windowsRefusal('start a sidecar')
   if (refusal !== null) throw new Error(refusal)
+  refuseJsdom()
   const application = appPort === undefined ? [] : ['--app-port', String(appPort)]
-  if ((appPort ?? hooks) !== undefined) application.push('--hooks', hooks ?? '/raft')
+  if (hasHooks) application.push('--hooks', hooks ?? '/raft')
+  const served = listener === undefined ? null : await serveListener(listener)
+  if (served !== null) application.push('--webhook', served.url)
   const secret = secretOfEnvironment() ?? drawWebhookSecret()
   const child = spawn(process.execPath, [programFile, 'dev', '--port', '0', '--json', ...application], {
     env: childEnvironment({ APP_SECRET: secret }),
@@ -70,7 +87,7 @@ export async function startSidecar(options?: SidecarOptions): Promise<TestSideca
   const ended = new Promise<string>((resolve) => {
     child.on('error', ({ message }) => resolve(message))
     child.on('close', (code, signal) => resolve(log.trim() || `it has ended with ${signal ?? `exit code ${code}`}`))
-  })
+  }).finally(() => served?.close())
   const url = await new Promise<string>((resolve, reject) => {
     let output = ''
     child.stdout.setEncoding('utf8').on('data', (text: string) => {

@@ -266,6 +266,11 @@ describe('a database', () => {
       )
   })
 
+  it('is answered with 500 if its timestamp has no JSON form', async (t) => {
+    silence(t)
+    assert.equal((await deliver((take) => take({ position: 3, timestamp: 5n as never }), probe)).status, 500)
+  })
+
   it('gets no commands for a missing row or an invalid position', async (t) => {
     silence(t)
     const positions = [null, '', ' ', false, -1, 0.5, 2 ** 53].map((position) => ({ position, timestamp: null }))

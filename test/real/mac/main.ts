@@ -66,7 +66,7 @@ test("dev keeps its data through Ctrl-C and a restart, beside the Finder's files
 test("a user's test starts a node with raft-sidecar/testing", async (t) => {
   writeFileSync(join(folder, 'mails.test.mjs'), String(examplesOf('docs/testing.md')[0]?.code))
   const terminal = await openTerminal(t, folder)
-  assert.match(await terminal.run('node --test mails.test.mjs'), /pass 1\n.*fail 0\n/)
+  assert.match(await terminal.run('node --test mails.test.mjs'), /pass 2\n.*fail 0\n/)
 })
 
 test('a program runs under a lock, and a backup is verified and restored', async (t) => {

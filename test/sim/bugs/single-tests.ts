@@ -8,7 +8,7 @@ function swallowing(name: string, file: string, head: string, code: string) {
 }
 
 const tickElection = 'tickElection(s: RaftState, role: Follower | Precandidate | Candidate): void {'
-const createClient = 'export function createClient(options: ClientOptions = {}): Client {'
+const createClient = 'export function createClient<Command = unknown>(options: ClientOptions = {}): Client<Command> {'
 
 export const testBugs = {
   realClock: swallowing('election reads the real clock', 'server/raft/election.ts', tickElection, 'Date.now()'),

@@ -10,6 +10,7 @@ import { exactJson, type Json } from '../exact-json.ts'
 import { LimitedSignal } from './limited-signal.ts'
 import { Nodes } from './nodes.ts'
 import { KeyIssuer } from './numbered-keys.ts'
+import { refuseJsdom } from './refuse-jsdom.ts'
 import { type OnError, reporterOf } from './reports.ts'
 import { type ApiRequest, type Body, idempotencyKey, once, type Places, requestOf } from './request.ts'
 import { isTransient, Retries } from './retries.ts'
@@ -129,6 +130,7 @@ export class Caller {
 
   constructor(options: ClientOptions) {
     const { retryUnreachable = true, json = exactJson } = options
+    refuseJsdom()
     // Each call in progress adds a listener.
     setMaxListeners(0, this.#closing.signal)
     this.nodes = new Nodes(options, this.#closing.signal)

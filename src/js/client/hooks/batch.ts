@@ -27,9 +27,9 @@ export interface CommandMeta {
   readonly schedule?: { readonly name: string; readonly due: string }
 }
 
-export interface DeliveredCommand extends CommandMeta {
+export interface DeliveredCommand<Command = unknown> extends CommandMeta {
   /** The JSON value that was proposed; a Buffer when it was bytes. */
-  readonly command: unknown
+  readonly command: Command
 }
 
 export interface HookBatch {

@@ -11,14 +11,14 @@ import { PoisonCommand } from './poison.ts'
  * `raft-sidecar skip` skips the command. So return a result for a command that is invalid, and throw only for a failure
  * that passes, such as that of a database.
  */
-export type Apply = (command: unknown, meta: CommandMeta) => unknown
+export type Apply<Command = unknown> = (command: Command, meta: CommandMeta) => unknown
 
 /**
  * Like Apply, but applies all commands or none, as in a transaction. Returns one result per command, or nothing if all
  * results are null.
  */
-export type ApplyBatch = (
-  commands: readonly DeliveredCommand[],
+export type ApplyBatch<Command = unknown> = (
+  commands: readonly DeliveredCommand<Command>[],
   after: number,
 ) => readonly unknown[] | undefined | Promise<readonly unknown[] | undefined>
 

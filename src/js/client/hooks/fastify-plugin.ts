@@ -1,9 +1,8 @@
-// The hooks as a Fastify plugin. It keeps Fastify from parsing their bodies. This file does not import Fastify.
-
-import type { IncomingMessage, ServerResponse } from 'node:http'
+// The hooks or a listener as a Fastify plugin. It keeps Fastify from parsing their bodies. This file does not import
+// Fastify. The listener imports it, so it uses only Web APIs.
 
 /** The part of a Fastify instance (version 4 or 5) that the plugin needs. */
-interface Instance {
+interface Instance<Request, Response> {
   removeAllContentTypeParsers(): void
   addContentTypeParser(
     contentType: string,
@@ -12,30 +11,30 @@ interface Instance {
   route(options: {
     method: string[]
     url: string
-    handler: (
-      request: { readonly raw: IncomingMessage },
-      reply: { readonly raw: ServerResponse; hijack(): unknown },
-    ) => void
+    handler: (request: { readonly raw: Request }, reply: { readonly raw: Response; hijack(): unknown }) => void
   }): unknown
 }
 
-/** For `app.register(hooks.fastify, { prefix: '/raft' })`. */
-export type FastifyPlugin = (instance: Instance) => Promise<void>
+/** For `app.register(plugin, { prefix: '/raft' })`. */
+export type FastifyPlugin<Request, Response> = (instance: Instance<Request, Response>) => Promise<void>
 
-export function fastifyPlugin(
-  handle: (request: IncomingMessage, response: ServerResponse) => Promise<void>,
-): FastifyPlugin {
+/** `urls` are relative to the prefix. */
+export function fastifyPlugin<Request, Response>(
+  handle: (request: Request, response: Response) => Promise<unknown>,
+  { methods, urls }: { readonly methods: readonly string[]; readonly urls: readonly string[] },
+): FastifyPlugin<Request, Response> {
   return async (instance) => {
     // This affects only the plugin. The application's own routes keep their parsers.
     instance.removeAllContentTypeParsers()
     instance.addContentTypeParser('*', (_request, _payload, done) => done(null))
-    instance.route({
-      method: ['GET', 'POST', 'PUT'],
-      url: '/*',
-      handler: (request, reply) => {
-        reply.hijack()
-        void handle(request.raw, reply.raw)
-      },
-    })
+    for (const url of urls)
+      instance.route({
+        method: [...methods],
+        url,
+        handler: (request, reply) => {
+          reply.hijack()
+          void handle(request.raw, reply.raw)
+        },
+      })
   }
 }

@@ -1,23 +1,17 @@
 // The body of a request to the hooks, or what an earlier body parser has left of it.
 
 import type { IncomingMessage } from 'node:http'
+import { fieldOf, isConsumed, keptBody } from './kept-body.ts'
 import { Refusal } from './reply.ts'
-
-/** Properties that the body parsers of Express and similar frameworks set. */
-interface Parsed {
-  readonly body?: unknown
-  readonly rawBody?: unknown
-}
 
 /** `value`: another parser has consumed the bytes. */
 export type HookBody = { readonly bytes: Buffer } | { readonly value: unknown }
 
 export async function readHookBody(request: IncomingMessage, limitBytes: number): Promise<HookBody> {
-  const { rawBody, body } = request as Parsed
   if (isConsumed(request)) {
-    // A body that a text parser has decoded is intact if it is JSON.
-    const kept = [rawBody, body].find((each) => each instanceof Uint8Array || typeof each === 'string')
+    const kept = keptBody(request)
     if (kept !== undefined) return { bytes: Buffer.from(kept as Uint8Array) }
+    const body = fieldOf(request, 'body')
     if (body === undefined) throw bodyConsumed('the body of the request is gone')
     return { value: body }
   }
@@ -38,9 +32,8 @@ export async function readHookBody(request: IncomingMessage, limitBytes: number)
  */
 export function openHookBody(request: IncomingMessage): AsyncIterable<Uint8Array> | null {
   if (!isConsumed(request)) return request.iterator({ destroyOnReturn: false })
-  const { rawBody, body } = request as Parsed
-  const bytes = [rawBody, body].find((kept) => kept instanceof Uint8Array)
-  if (bytes === undefined) return null
+  const bytes = keptBody(request)
+  if (typeof bytes !== 'object') return null
   return (async function* () {
     yield bytes
   })()
@@ -49,8 +42,4 @@ export function openHookBody(request: IncomingMessage): AsyncIterable<Uint8Array
 export function bodyConsumed(effect: string): Error {
   const advice = 'mount the hooks before it, or let it keep the bytes as req.rawBody'
   return new Error(`A body parser ran before the hooks, and ${effect}: ${advice}`)
-}
-
-function isConsumed(request: IncomingMessage): boolean {
-  return request.readableDidRead || request.readableEnded
 }

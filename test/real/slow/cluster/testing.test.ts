@@ -11,11 +11,13 @@ import { join } from 'node:path'
 import { after, before, describe, type TestContext, test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { runInNewContext } from 'node:vm'
+import { fastify } from 'fastify'
 import { project } from '../../../../scripts/build/compile.ts'
 import { freePorts } from '../../../../scripts/harness/ports.ts'
 import { until } from '../../../../scripts/harness/until.ts'
-import { JobError } from '../../../../src/js/client/client.ts'
+import { createClient, JobError } from '../../../../src/js/client/client.ts'
 import { createHooks } from '../../../../src/js/client/hooks.ts'
+import { createListener } from '../../../../src/js/listener/listener.ts'
 import { startSidecar, type TestSidecar } from '../../../../src/js/testing/testing.ts'
 import { openEvents } from '../../../tools/api/event-source.ts'
 
@@ -386,6 +388,44 @@ test('a sidecar delivers signed commands to the hooks of the test, and is gone a
   await assert.rejects(own.drain(), { code: 'unreachable' })
 })
 
+test('a sidecar delivers signed commands to the URL of a listener in Fastify', async (t) => {
+  const [port = 0] = await freePorts(1)
+  await using own = await startSidecar({ listener: `http://127.0.0.1:${port}/raft/commands` })
+  const heard: unknown[] = []
+  const listener = createListener({ secret: own.secret, each: ({ command }) => heard.push(command), missed() {} })
+  const app = fastify().register(listener.fastify, { prefix: '/raft/commands' })
+  t.after(() => app.close())
+  await app.listen({ port, host: '127.0.0.1' })
+  await own.client.propose('it', { wait: 'delivered' })
+  assert.deepEqual(heard, ['it'])
+})
+
+test('a sidecar refuses a listener that it cannot serve', async () => {
+  const options = { secret: null, each() {}, missed() {} }
+  for (const listener of ['/raft/commands', createListener(options)])
+    await assert.rejects(startSidecar({ listener } as never), /give the options of `createListener`/)
+  await assert.rejects(startSidecar({ listener: {} } as never), /Give the function `commit`/)
+  await assert.rejects(startSidecar({ listener: options, appPort: 8080 }), /both hooks and a listener/)
+})
+
+test('a client and a sidecar name the remedy if jsdom has replaced AbortController', async () => {
+  const { AbortController } = globalThis
+  const remedy = /jsdom.*@jest-environment node/
+  Reflect.set(
+    globalThis,
+    'AbortController',
+    class {
+      signal = { addEventListener() {} }
+    },
+  )
+  try {
+    assert.throws(() => createClient(), remedy)
+    await assert.rejects(startSidecar(), remedy)
+  } finally {
+    Object.assign(globalThis, { AbortController })
+  }
+})
+
 test('a sidecar works in a sandbox like that of jest, which has its own Array, Error and Symbol', async (t) => {
   const file = join(project, 'dist/testing.cjs')
   const module = { exports: {} as { startSidecar: typeof startSidecar } }
@@ -408,11 +448,11 @@ test('a sidecar that cannot start says why', async () => {
 })
 
 /** Runs the code with the built CommonJS file, and waits until its node has left nothing. Resolves with the output. */
-async function runProgram(t: TestContext, first: string, withSidecar: string): Promise<string> {
+async function runProgram(t: TestContext, first: string, withSidecar: string, options = ''): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'raft-testing-'))
   t.after(() => rm(directory, { recursive: true }))
   const code = `${first}
-    require(${JSON.stringify(join(project, 'dist/testing.cjs'))}).startSidecar().then(async (sidecar) => {
+    require(${JSON.stringify(join(project, 'dist/testing.cjs'))}).startSidecar(${options}).then(async (sidecar) => {
       console.log(require('node:fs').readdirSync(process.env.TMPDIR).length)
       ${withSidecar}
     })`
@@ -429,6 +469,17 @@ async function runProgram(t: TestContext, first: string, withSidecar: string): P
 
 test('a sidecar that a test forgets neither keeps the process alive nor stays', async (t) => {
   assert.equal(await runProgram(t, '', "await sidecar.client.kv.set('a', 1)"), '1\n')
+})
+
+test('a listener with a database gets commands while the date is faked, and keeps no process alive', async (t) => {
+  const first = `
+    require('node:test').mock.timers.enable({ now: 0 })
+    let saved = { position: 0, timestamp: null }
+    const commit = (take) => void (saved = take(saved))`
+  const use = `
+    const { index } = await sidecar.client.propose('it', { wait: 'delivered' })
+    console.log(saved.position === index, saved.commands[0].command)`
+  assert.equal(await runProgram(t, first, use, '{ listener: { commit } }'), '1\ntrue it\n')
 })
 
 test('a sidecar ends when the process of the test is killed', async (t) => {

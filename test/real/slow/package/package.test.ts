@@ -242,6 +242,13 @@ test('a listener compiles and runs without anything of Node.js, with `import` an
     assert.equal(await application(name, {}), '409 {"position":7,"positionTimestamp":null}\n')
 })
 
+test('programs with and without a type of commands compile against the installed package', async () => {
+  const source = await readFile('test/alone/listener/types.ts', 'utf8')
+  const program = source.replace(/'[./]+src\/js\/\w+\/(\w+)\.ts'/g, "'raft-sidecar/$1'")
+  for (const name of ['commands.mts', 'commands.cts']) await writeFile(join(directory, name), program)
+  await compile('nodenext', '--noEmit', 'commands.mts', 'commands.cts')
+})
+
 test('the types of a listener fit a server of node:http', async () => {
   const program = `
     import { createServer } from 'node:http'
