@@ -462,7 +462,7 @@ export const problemNames = [
    * request without commands, or set `APP_WEBHOOK_PROBE=false`.
    *
    * If one command fails on every machine, `status` names it. As a last resort, `raft-sidecar skip INDEX` drops that
-   * command. **A skip cannot be undone.**
+   * command. `status` offers that only if the listener is known to have seen it. **A skip cannot be undone.**
    *
    * Delivery also stops if the log no longer has the commands after the listener's saved position. Move its database
    * away, and copy the database of a working instance while this node runs. An earlier copy may be too old. Then start
@@ -761,9 +761,9 @@ export const problemNames = [
    */
   'log-grows',
   /**
-   * Your application lacks a hook, or does not prove that its snapshots are whole.
+   * Your application lacks a hook, does not prove that its snapshots are whole, or rate-limits `APP_HEALTH`.
    *
-   * Add what the message names. See [Hooks](../webhooks/hooks.md) and [the protocol](../webhooks/protocol.md).
+   * Do what the message says. See [Hooks](../webhooks/hooks.md) and [the protocol](../webhooks/protocol.md).
    */
   'application-incomplete',
   /**

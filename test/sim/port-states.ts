@@ -74,6 +74,14 @@ export class DeliveryState {
     return this.#delivery.instance
   }
 
+  get hasSeen(): boolean {
+    return this.#delivery.hasSeen
+  }
+
+  get isRunning(): boolean {
+    return this.#delivery.isRunning
+  }
+
   get stopsAt(): HookReceiver['stopsAt'] {
     return this.#delivery.stopsAt
   }

@@ -68,7 +68,8 @@ export class ApplicationDelivery implements HookReceiver {
   }
 
   get warning(): string | null {
-    return this.#marker.doubt
+    const health = this.#options.gate?.health
+    return this.#marker.doubt ?? (health?.type === 'healthy' ? (health.warning ?? null) : null)
   }
 
   get rejected(): HookReceiver['rejected'] {
@@ -80,6 +81,14 @@ export class ApplicationDelivery implements HookReceiver {
   get stopsAt(): number | null {
     const index = this.#loop?.parts.batches.suspects.stopsAt
     return !index || this.#loop?.parts.source.isSkipped(index) ? null : index
+  }
+
+  get hasSeen(): boolean {
+    return this.stopsAt !== null && this.#loop?.parts.batches.suspects.hasSeen === true
+  }
+
+  get isRunning(): boolean {
+    return this.#loop?.parts.state.obstacle.isRunning === true
   }
 
   get instance(): DeliveredInstance {

@@ -26,6 +26,12 @@ export const ApplicationOrNone = nullable(
         description: 'The command that has failed or hung alone, until it passes. It need not be the cause',
       }),
     ),
+    hasSeen: Type.Optional(
+      Type.Literal(true, { description: 'The application is known to have seen the command at `stopsAt`' }),
+    ),
+    isRunning: Type.Optional(
+      Type.Literal(true, { description: 'TLS or a rate limit blocks delivery, so its server runs' }),
+    ),
     warning: nullable(Type.String(), 'What the application lacks to be operated safely'),
     rejected: nullable(
       Type.Object({ index: Type.Integer(), reason: Type.String() }),

@@ -29,7 +29,7 @@ async function withDelivery(url: string, run: (subject: Subject) => Promise<void
   kit.start()
   const rested = async () => {
     await clock.settle()
-    await until(() => !clock.dueInMs.includes(timeoutMs))
+    await until(() => kit.delivery.unanswered === null)
     await clock.settle()
   }
   try {

@@ -71,7 +71,6 @@ for (const [status, type] of [
   [304, 'unhealthy'],
   [401, 'unhealthy'],
   [404, 'unhealthy'],
-  [429, 'unhealthy'],
   [500, 'unhealthy'],
   [503, 'unhealthy'],
 ] as const) {
@@ -92,6 +91,29 @@ for (const [status, type] of [
     })
   })
 }
+
+test('a 429 shows that the application runs, and the next check follows its Retry-After for up to 30 s', async () => {
+  await withGate(async ({ gate, clock, told, open }, answer) => {
+    await until(() => clock.dueInMs.includes(1000))
+    answer('hold')
+    await clock.advance(1000)
+    for (const [seconds, pauseMs] of [
+      [7, 7000],
+      [890, 30_000],
+      [0, 1000],
+    ] as const) {
+      const response = await until(() => open.shift())
+      response.writeHead(429, { 'retry-after': seconds }).end()
+      await until(() => clock.dueInMs.includes(pauseMs))
+      assert.match(JSON.stringify(gate.health), /"healthy".*rate limit\. Exempt/)
+      await clock.advance(pauseMs)
+    }
+    const response = await until(() => open.shift())
+    response.end()
+    await until(() => !('warning' in gate.health))
+    assert.deepEqual(told, ['healthy'])
+  })
+})
 
 test('each change of health is reported once', async () => {
   await withGate(async ({ clock, told }, answer) => {

@@ -9,7 +9,7 @@ import { Webhook } from '../../../src/server/delivery/http/webhook.ts'
 import { connectListener } from '../../../src/server/delivery/listener/connect.ts'
 import type { DeliveryAttempt } from '../../../src/server/node/ports.ts'
 import { realClock, startServer } from '../../tools/delivery/test-server.ts'
-import { command, recordLog } from './kit.ts'
+import { command, recordLog, setUpWith } from './kit.ts'
 import { setUp } from './listener-kit.ts'
 
 type Handler = (request: IncomingMessage, body: Buffer, response: ServerResponse) => void
@@ -113,6 +113,20 @@ test('a connection that the server closes as it is reused fails no request for t
   const hooks = new Webhook({ url, cluster: 'shop', node: 'n1', clock: realClock })
   t.after(() => hooks.close())
   assert.deepEqual([await hooks.position(), await hooks.position()], [4, 4])
+})
+
+test('hooks are asked for their position again only after the Retry-After of a rate limit', async (t) => {
+  let asked = 0
+  const { url } = await serve(t, (_request, _body, response) => {
+    asked++
+    response.writeHead(429, { 'retry-after': '7' }).end()
+  })
+  const hooks = new Webhook({ url, cluster: 'shop', node: 'n1', clock: realClock })
+  t.after(() => hooks.close())
+  const { clock, delivery, start } = setUpWith(hooks, {})
+  start()
+  await until('the refusal', () => delivery.isRunning)
+  assert.deepEqual([asked, Math.min(...clock.dueInMs)], [1, 7000])
 })
 
 test('a lost answer stays a failure if the connection was new, or if the repeat leaves the outcome open', async (t) => {

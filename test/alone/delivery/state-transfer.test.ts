@@ -316,7 +316,8 @@ const answers: readonly [name: string, answer: Answer, outcome: Outcome][] = [
     reply(503, { 'retry-after': '7' }),
     { type: 'failed', kind: 'unavailable', retryAfterMs: 7000 },
   ],
-  ...[429, 408, 425, 500, 502].map((status): [string, Answer, Outcome] => [
+  ['429', reply(429), { type: 'failed', kind: 'unavailable', retryAfterMs: null, cause: 'general', isRunning: true }],
+  ...[408, 425, 500, 502].map((status): [string, Answer, Outcome] => [
     `${status}`,
     reply(status),
     { type: 'failed', kind: 'unavailable', retryAfterMs: null },

@@ -326,6 +326,8 @@ export class FakeTransport implements Transport {
 
 export class FakeDelivery implements HookReceiver {
   stopsAt: number | null = null
+  hasSeen = false
+  isRunning = false
   position = 0
   appliedIndex = 0
   unanswered: HookReceiver['unanswered'] = null

@@ -3,7 +3,8 @@
 
 import type { DeliverySource } from '../../node/ports.ts'
 import { type Entry, isCommand } from '../../raft/entry.ts'
-import type { HookFailure } from '../hooks.ts'
+import type { Exchange, HookFailure } from '../hooks.ts'
+import { hasReached } from '../http/answers.ts'
 import { maxRequestBytes, requestBytesOf } from '../http/apply-request.ts'
 import { slowRetryMs } from '../shared/obstacle.ts'
 import { BatchSize } from './batch-size.ts'
@@ -111,9 +112,9 @@ export class Batches {
   }
 
   /** Counts a failure of the batch, unless its commands cannot be the cause. */
-  fail(batch: Batch, { kind, cause }: HookFailure): void {
+  fail(batch: Batch, { kind, cause, http }: HookFailure & Exchange): void {
     if (cause === 'timeout') this.suspects.hangs(rangeOf(batch))
-    else if (cause !== 'refused' && kind !== 'misconfigured') this.suspects.failed(rangeOf(batch))
+    else if (cause !== 'refused' && kind !== 'misconfigured') this.suspects.failed(rangeOf(batch), hasReached(http))
     // After a general refusal, the commands still go one at a time, because the batch may only be too large.
     if (cause === 'general' || kind === 'misconfigured') this.suspects.acquit()
   }

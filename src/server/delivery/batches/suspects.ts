@@ -3,6 +3,10 @@
 //
 // A suspicion lasts until its commands have passed, also across restarts of the node and of the application. Otherwise
 // a command that crashes the application would never be found.
+//
+// A failure does not show that the application has seen the command: a proxy, a firewall or a frozen process may have
+// caused it. Only two things show that. The application has answered that command itself. Or the command has failed
+// twice, and the application has answered a request without commands in between.
 
 export interface Range {
   readonly first: number
@@ -27,6 +31,10 @@ export class Suspects {
   readonly #store: SuspicionStore | null
   #suspicion: Suspicion | null
   #failures: number
+  /** The last command that the application is known to have failed on. */
+  #seenIndex = 0
+  /** Whether the application has answered a request without commands since the last failure. */
+  #hasWorked = false
   #saving = Promise.resolve()
 
   constructor(store: SuspicionStore | null) {
@@ -40,6 +48,11 @@ export class Suspects {
     return this.#suspicion?.stopsAt || null
   }
 
+  /** Whether the application is known to have seen the command at `stopsAt`. */
+  get hasSeen(): boolean {
+    return this.#seenIndex === this.stopsAt
+  }
+
   /** Resolves when the last change is saved, or could not be saved. */
   get saved(): Promise<void> {
     return this.#saving
@@ -51,8 +64,14 @@ export class Suspects {
     return index === stopsAt || (this.#failures >= maxFailures && index >= first && index <= last)
   }
 
-  failed(batch: Range): void {
-    this.#suspect(batch, 1)
+  /** `reached`: whether the batch has reached the application, if the answer shows that. */
+  failed(batch: Range, reached?: boolean): void {
+    this.#suspect(batch, 1, reached)
+  }
+
+  /** The application has answered a request without commands. */
+  worked(): void {
+    this.#hasWorked = true
   }
 
   /** Each further attempt with the whole batch would take a whole timeout. */
@@ -73,10 +92,12 @@ export class Suspects {
     else if (stopsAt <= index) this.#become({ ...this.#suspicion, stopsAt: 0 })
   }
 
-  #suspect({ first, last }: Range, failures: number): void {
+  #suspect({ first, last }: Range, failures: number, reached?: boolean): void {
     const before = this.#suspicion
     const isRepeated = before !== null && first <= before.last && last >= before.first
     this.#failures = failures + (isRepeated ? this.#failures : 0)
+    if (first === last && (reached ?? (isRepeated && this.#hasWorked))) this.#seenIndex = first
+    this.#hasWorked = false
     // On its way back to the named command, a restarted application may fail once for another reason.
     const isNamed = first === last && (this.stopsAt === null || this.#failures >= maxFailures)
     const range = isRepeated ? { first: before.first, last: Math.max(before.last, last) } : { first, last }

@@ -95,9 +95,9 @@ export class Probes {
   }
 
   /** Records that a probe has shown no position. */
-  failed({ reason, http }: HookFailure & Exchange, retryInMs: number): void {
+  failed({ reason, http, isRunning }: HookFailure & Exchange, retryInMs: number): void {
     if (reason !== this.failure) this.#options.logger.warn({ event: 'probe-failed' }, `A probe has failed. ${reason}`)
-    const isRefusal = http?.status === 400 || http?.status === 422
+    const isRefusal = !isRunning && (http?.status === 400 || http?.status === 422)
     this.#failure = { reason, isRefusal }
     if (isRefusal) this.#need = this.#laterNeed
     this.#retryIn(retryInMs)

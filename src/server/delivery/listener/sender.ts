@@ -17,7 +17,11 @@ export class ListenerSender {
   lastAnswer: ListenerProgress['lastAnswer'] = null
   /** Whether the last request got no connection. */
   isDown = false
+  /** Whether the last answer has named a position from which delivery cannot continue. */
+  isRefused = false
   readonly #parts: ListenerParts
+  /** Monotonic time at which a batch last failed. */
+  #failedMs = Number.POSITIVE_INFINITY
 
   constructor(parts: ListenerParts) {
     this.#parts = parts
@@ -25,9 +29,11 @@ export class ListenerSender {
 
   /** Sends a batch, and then advances, pauses, or moves to the position in a 409. */
   async post(batch: Batch, source: ListenerSource, events: ListenerEvents): Promise<void> {
-    const { clock, place, batches, tracker, probing, redelivery } = this.#parts
+    const { clock, place, batches, tracker, probing, redelivery, gate } = this.#parts
     const { position: after, missed } = place.now
     const sentMs = clock.monotonicMs()
+    // Batches are sent only while the health check passes.
+    if ((gate?.askedMs ?? 0) > this.#failedMs) batches.suspects.worked()
     const answer = await this.#send(batch, after)
     const durationMs = clock.monotonicMs() - sentMs
     const record = (outcome: DeliveryOutcome, error: string | null) =>
@@ -44,6 +50,7 @@ export class ListenerSender {
       record('failed', outcome.reason)
     } else {
       const refusal = await tracker.follow(source, outcome)
+      this.isRefused = isFinal(refusal)
       if (refusal === null) probing.schedule.confirmed(sentMs, 'batch')
       if (refusal === null) redelivery.report({ outcome: 'overruled', position: outcome.position })
       else this.pause(refusal)
@@ -67,6 +74,7 @@ export class ListenerSender {
     }
     const isExpected = answer.type === 'acknowledged' || (await tracker.isExpected(source, answer))
     const refusal = isExpected ? null : await tracker.follow(source, answer)
+    this.isRefused = isFinal(refusal)
     if (refusal !== null) {
       probes.rejected(refusal.kind === 'ahead' ? aheadRetryMs : maxBackoffMs)
       return obstacle.meet(refusal.kind, refusal.reason)
@@ -93,14 +101,16 @@ export class ListenerSender {
     const answer = await requests.answerTo(batch, request)
     probing.learn(answer, batch === null ? 'probe' : 'batch')
     if (answer.http) this.lastAnswer = { status: answer.http.status, atMs: clock.monotonicMs() }
-    this.isDown = answer.type === 'failed' && answer.cause === 'refused'
+    this.isDown = answer.type === 'failed' && answer.cause === 'refused' && !answer.isRunning
     if (answer.type === 'elsewhere') tracker.note({ type: 'names', position: Math.min(answer.position, maxIndex) })
+    else this.isRefused = false
     return answer
   }
 
   /** Records a failed batch and pauses delivery. Notes if the listener may have the batch nevertheless. */
   #fail(batch: Batch, failure: HookFailure & Exchange): void {
-    const { place, batches } = this.#parts
+    const { place, batches, clock } = this.#parts
+    this.#failedMs = clock.monotonicMs()
     const isAnswerLost = failure.cause === 'timeout' || (failure.http === null && failure.cause !== 'refused')
     if (isAnswerLost || (failure.http && isWebPage(failure.http))) place.doubt(rangeOf(batch).last)
     // A listener that has refused every request so far is more likely set up wrongly than stopped by one command.
@@ -108,4 +118,9 @@ export class ListenerSender {
     batches.fail(batch, isGeneral ? { ...failure, cause: 'general' } : failure)
     this.pause(failure)
   }
+}
+
+/** Whether waiting cannot make the position usable. With a shared database, it is often `ahead` for a moment. */
+function isFinal(refusal: FailedAttempt | null): boolean {
+  return refusal?.kind === 'foreign' || refusal?.kind === 'unreadable'
 }

@@ -1,15 +1,16 @@
 // Watches the application while delivery pauses, and ends the pause when the application has come back or was
 // restarted. An application that keeps working gets its whole pause, so its `Retry-After` holds.
 
-import { pollMs } from '../shared/obstacle.ts'
+import { unanswered } from '../http/no-answer.ts'
+import { type FailedAttempt, pollMs, pollPauseMs } from '../shared/obstacle.ts'
 import type { DeliveryParts } from './parts.ts'
 
-/** Resolves when the pause has ended, or when this node stops. `wasDown`: a failed probe has caused the pause. */
-export async function probeDuringPause(parts: DeliveryParts, wasDown: boolean): Promise<void> {
+/** Resolves when the pause has ended, or when this node stops. `cause`: the failed probe that has caused it. */
+export async function probeDuringPause(parts: DeliveryParts, cause: FailedAttempt | null): Promise<void> {
   const { state, gate, clock } = parts
-  let isDown = wasDown
+  let isDown = cause !== null
   let isUnhealthy = false
-  let dueMs = clock.monotonicMs() + pollMs
+  let dueMs = clock.monotonicMs() + (cause === null ? pollMs : pollPauseMs(cause))
   while (state.phase === 'running' && state.stage.type === 'paused') {
     const health = gate?.health.type ?? 'healthy'
     const waitMs = dueMs - clock.monotonicMs()
@@ -23,16 +24,16 @@ export async function probeDuringPause(parts: DeliveryParts, wasDown: boolean): 
     } else {
       const found = await probe(parts)
       if (found === 'rewound' || (found === 'up' && isDown)) state.resume()
-      isDown = found === 'down'
-      dueMs = clock.monotonicMs() + pollMs
+      isDown = typeof found === 'object'
+      dueMs = clock.monotonicMs() + (typeof found === 'object' ? pollPauseMs(found) : pollMs)
     }
   }
 }
 
-async function probe({ hooks, at }: DeliveryParts): Promise<'up' | 'down' | 'rewound'> {
+async function probe({ hooks, at }: DeliveryParts): Promise<'up' | 'rewound' | FailedAttempt> {
   try {
     return (await hooks.position()) < at.position ? 'rewound' : 'up'
-  } catch {
-    return 'down'
+  } catch (error) {
+    return unanswered(error)
   }
 }

@@ -4,7 +4,8 @@
 import type { Entry } from '../../raft/entry.ts'
 import { BatchSize } from '../batches/batch-size.ts'
 import { held, waysOut } from '../batches/batches.ts'
-import type { ApplyOutcome } from '../hooks.ts'
+import type { ApplyAnswer } from '../hooks.ts'
+import { hasReached } from '../http/answers.ts'
 import { maxRequestBytes, requestBytesOf } from '../http/apply-request.ts'
 import { unanswered } from '../http/no-answer.ts'
 import { outdated } from '../release/machine.ts'
@@ -108,15 +109,15 @@ export class Replay {
   }
 
   /** Returns the failure for a batch that was not applied, and records which commands may have caused it. */
-  #failure(outcome: Exclude<ApplyOutcome, { type: 'applied' }>, commands: readonly Entry[]): FailedAttempt {
+  #failure(outcome: Exclude<ApplyAnswer, { type: 'applied' }>, commands: readonly Entry[]): FailedAttempt {
     if (outcome.type === 'elsewhere')
       return failed('unavailable', `The application has moved to ${outcome.position} while it was being restored`)
     if (outcome.type === 'rejected') return this.#rejected(outcome.index, outcome.reason)
     if (outcome.cause === 'refused' || outcome.kind === 'misconfigured') return outcome
     const [first, last] = [commands[0], commands.at(-1)] as [Entry, Entry]
     if (this.#isSuspect(first)) {
-      if (outcome.cause === 'general') return outcome
-      this.#parts.batches.suspects.failed({ first: first.index, last: first.index })
+      if (outcome.cause === 'general' || hasReached(outcome.http) === false) return outcome
+      this.#parts.batches.suspects.failed({ first: first.index, last: first.index }, true)
       return { ...outcome, reason: failsOn(first.index, outcome.reason) }
     }
     this.#suspects = { first: first.index, last: last.index }

@@ -76,15 +76,15 @@ export class DeliveryState {
   }
 
   /** Stops delivery because the health check fails. The application must report its position again afterwards. */
-  unhealthy(sentence: string): void {
+  unhealthy(sentence: string, isRunning?: boolean): void {
     this.#stage = { type: 'unlocated', mayBeRestarted: true }
     this.#release.forget()
     this.#options.confirmations.refuse('urgent', sentence)
-    this.block('unhealthy', sentence)
+    this.block('unhealthy', sentence, isRunning)
   }
 
   /** Pauses delivery, then tries again. */
-  pause({ kind, reason, retryAfterMs }: FailedAttempt, untilCommitted = Number.POSITIVE_INFINITY): void {
+  pause({ kind, reason, retryAfterMs, isRunning }: FailedAttempt, untilCommitted = Number.POSITIVE_INFINITY): void {
     if (this.phase !== 'running') return
     const isFailure = kind === 'unavailable' || kind === 'malformed' || kind === 'misconfigured'
     this.#stage = { type: 'paused', mayBeRestarted: isFailure || isDoubted(this.#stage), untilCommitted }
@@ -93,7 +93,7 @@ export class DeliveryState {
     // Fail the urgent requests for the application's position, unless a command is rejected or its skip is pending. In
     // those cases the application still answers, and a skip needs its position.
     if (kind !== 'held' && kind !== 'rejected') this.#options.confirmations.refuse('urgent', reason)
-    this.block(kind, reason)
+    this.block(kind, reason, isRunning)
     this.obstacle.retry(retryAfterMs, () => this.resume())
   }
 
@@ -107,9 +107,9 @@ export class DeliveryState {
   }
 
   /** Reports why no commands are delivered. A snapshot that waits for them fails. */
-  block(kind: ObstacleKind, reason: string): void {
+  block(kind: ObstacleKind, reason: string, isRunning?: boolean): void {
     this.#options.marker.refuse(reason)
-    this.obstacle.meet(kind, reason)
+    this.obstacle.meet(kind, reason, isRunning)
   }
 
   /**

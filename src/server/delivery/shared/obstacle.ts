@@ -30,6 +30,14 @@ export const slowRetryMs = 30_000
 /** How often an idle or blocked application is asked for its position. It may be restarted or replaced at any time. */
 export const pollMs = 1000
 
+/**
+ * Returns the pause after a failed poll. It follows `Retry-After` only up to a limit, because nothing but a poll shows
+ * that the application has stopped or was fixed.
+ */
+export function pollPauseMs({ retryAfterMs }: FailedAttempt): number {
+  return Math.min(Math.max(retryAfterMs ?? 0, pollMs), slowRetryMs)
+}
+
 /** A failure after which the request is repeated. */
 export interface FailedAttempt {
   readonly type: 'failed'
@@ -38,6 +46,8 @@ export interface FailedAttempt {
   readonly reason: string
   /** Null when the backoff decides. */
   readonly retryAfterMs: number | null
+  /** The failure is one of TLS or of a rate limit. So the server runs, and starting it is no remedy. */
+  readonly isRunning?: true
 }
 
 export function failed(kind: ObstacleKind, reason: string, retryAfterMs: number | null = null): FailedAttempt {
@@ -58,6 +68,7 @@ export interface ObstacleOptions {
 export class Obstacle {
   readonly #options: ObstacleOptions
   #sentence: string | null = null
+  #isRunning = false
   #failures = 0
   /** The pause before a retry. After `closed`, no retry is scheduled. */
   #pause: { readonly cancel: () => void } | 'none' | 'closed' = 'none'
@@ -70,6 +81,11 @@ export class Obstacle {
     return this.#sentence
   }
 
+  /** Whether the current obstacle shows that the application's server runs. */
+  get isRunning(): boolean {
+    return this.#sentence !== null && this.#isRunning
+  }
+
   get isPaused(): boolean {
     return typeof this.#pause === 'object'
   }
@@ -78,7 +94,8 @@ export class Obstacle {
     return this.#pause === 'closed'
   }
 
-  meet(kind: ObstacleKind, sentence: string): void {
+  meet(kind: ObstacleKind, sentence: string, isRunning = false): void {
+    this.#isRunning = isRunning
     // Log each sentence once, not at every attempt.
     if (sentence === this.#sentence) return
     this.#sentence = sentence

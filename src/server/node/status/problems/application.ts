@@ -44,7 +44,8 @@ export function applicationProblems(
   } else if (blocked !== null) {
     // An application that has never applied anything may have no hooks at all.
     const mayLackHooks = check !== null && appliedIndex === 0 && !hasHooks
-    const next = [startIfStopped, check, mayLackHooks && withoutHooks].filter(Boolean).join(' ')
+    const advice = [startIfStopped, check, mayLackHooks && withoutHooks].filter(Boolean).join(' ')
+    const next = application.isRunning ? null : advice
     problems.push(
       critical('application-blocked', `${whose} gets no commands: ${sentence(blocked)}`, next, ['application']),
     )
@@ -69,15 +70,17 @@ export function applicationProblems(
   if (stopsAt !== undefined && rejected === null) {
     // Between two crashes, the application replays the log without any other problem.
     const problem = problems[0] ?? warning('application-behind', `${whose} has not passed a failure yet.`, null)
-    problems[0] = stoppingAt(stopsAt, problem)
+    problems[0] = stoppingAt(stopsAt, problem, application.hasSeen === true)
   }
   if (lack !== null) problems.push(warning('application-incomplete', sentence(lack), null))
   return problems
 }
 
-/** The advice has a condition, because the command may be innocent, and a skipped command is lost. */
-function stoppingAt(index: number, problem: FoundProblem): FoundProblem {
+/** A skipped command is lost. So the advice is only for one that the application has seen, and it has a condition. */
+function stoppingAt(index: number, problem: FoundProblem, hasSeen: boolean): FoundProblem {
+  const what = `${problem.what} Delivery stops at command ${index}.`
+  if (!hasSeen) return { ...problem, what }
   const skip = `If the application's log shows that this command is the cause, fix the application, or drop the command permanently with \`raft-sidecar skip ${index}\`.`
   const next = problem.next === null ? skip : `${problem.next} ${skip}`
-  return { ...problem, what: `${problem.what} Delivery stops at command ${index}.`, next }
+  return { ...problem, what, next }
 }

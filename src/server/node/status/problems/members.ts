@@ -260,7 +260,7 @@ function reported(
     ...shown.map((problem) => ({
       ...problem,
       severity: 'warning' as const,
-      next: problem.name === 'application-blocked' ? `${startIfStopped} ${next}` : next,
+      next: problem.name === 'application-blocked' && !application?.isRunning ? `${startIfStopped} ${next}` : next,
       fails: [],
     })),
   ]

@@ -94,7 +94,7 @@ export function logProblems(status: NodeStatus): readonly FoundProblem[] {
     )
   if (compactionBlocked !== null) {
     // Add advice only to a reason of one sentence. A longer `compactionBlocked` already ends with its own advice.
-    const start = status.application?.blocked ? `${startIfStopped} ` : ''
+    const start = status.application?.blocked && !status.application.isRunning ? `${startIfStopped} ` : ''
     const next = compactionBlocked.includes('. ') ? null : `${start}To try it now, run \`raft-sidecar snapshot\`.`
     problems.push(warning('log-grows', `The log grows. ${sentence(compactionBlocked)}`, next))
   }

@@ -20,8 +20,11 @@ test('a hung application is told of a full pool only while proposals of its mach
 
 test('the command at which delivery stops is named while the application hangs, is down or replays', () => {
   for (const application of [hung, { ...healthy, blocked: 'it is down' }, { ...healthy, lagMs: null }, healthy]) {
-    const [problem] = applicationProblems('It', { ...application, stopsAt: 8 }, view)
+    const [problem] = applicationProblems('It', { ...application, stopsAt: 8, hasSeen: true }, view)
     assert.match(`${problem?.what} ${problem?.next}`, /stops at command 8\..* If .* `raft-sidecar skip 8`/)
+    const [unseen] = applicationProblems('It', { ...application, stopsAt: 8 }, view)
+    assert.match(unseen?.what ?? '', /stops at command 8/)
+    assert.doesNotMatch(unseen?.next ?? '', /skip/)
   }
 })
 
