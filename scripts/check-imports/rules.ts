@@ -107,6 +107,7 @@ const folders: Readonly<Record<string, Folder>> = {
   founding: {
     values: [
       'base/errors.ts',
+      'base/service-advice.ts',
       'base/sleeper.ts',
       'config/address.ts',
       'storage/snapshots/application-part.ts',
@@ -207,6 +208,7 @@ const folders: Readonly<Record<string, Folder>> = {
       'client',
       'config',
       'base/errors.ts',
+      'base/service-advice.ts',
       'store/jobs/settings.ts',
       'status/equal-problems.ts',
       'status/leader-priority.ts',
@@ -245,6 +247,7 @@ const filesWithFs = [
   'src/server/storage/disk/node-disk.ts',
   'src/server/storage/disk/held-file.ts',
   'src/server/storage/disk/open-files.ts',
+  'src/server/storage/disk/put-back-now.ts',
   'src/server/storage/directory/directory-lock.ts',
 ]
 

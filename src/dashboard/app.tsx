@@ -92,7 +92,7 @@ export function App() {
         </nav>
         {seesJobs && (
           <SearchBox
-            label="Find a job in any queue"
+            label="Find a command or a job"
             value={section === 'search' ? address.query.search : ''}
             search={(search) => go(linkTo(['search'], { search }))}
             hasShortcut

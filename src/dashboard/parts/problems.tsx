@@ -9,6 +9,7 @@ import { Button } from './action.tsx'
 import { Sentence } from './card.tsx'
 import { Icon } from './icon.tsx'
 import { changeMatching } from './job-changes.tsx'
+import { withPlainAnswer } from './json.tsx'
 import { editSettings, setPaused } from './queue-changes.tsx'
 
 type Problem = QueueProblem & Partial<Pick<ShownStatus['problems'][number], 'severity' | 'since'>>
@@ -54,7 +55,7 @@ export function Problems({ problems, openQueue, isInApplication = false }: Probl
           <Icon name={severity} />
           <div>
             <p class="what">
-              <Sentence text={what} />
+              <Sentence text={withPlainAnswer(what)} />
             </p>
             <p class="next">
               {since !== undefined && `${capital(severity)} for ${age(since)}. `}

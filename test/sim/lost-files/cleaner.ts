@@ -74,7 +74,7 @@ export class Cleaner {
     })
   }
 
-  /** A node writes its reserve in its first moments, and after a full disk. Other strikes rarely hit that short time. */
+  /** A node writes its reserve in its first moments, and after a full disk. Other strikes rarely hit that time. */
   #strikeAllSoon(member: Member): void {
     const { world, profile } = this.#site
     if (this.#random.chance(0.5)) return

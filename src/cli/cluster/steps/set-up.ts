@@ -138,7 +138,8 @@ async function runInstaller(service: ServiceLayout, setup: MachineSetup): Promis
   const { peer, files, tokens, singleToken } = setup.secrets
   const given = [service.name, '--no-restart', `--backup-log=${setup.backupLog}`]
   if (peer.length > 0 && files.TLS_CERT) given.push('--keep-secret')
-  // An adopted cluster may have no tokens, and its new machines must opt out. Unlike API_TOKENS_FILE=, this removes none.
+  // An adopted cluster may have no tokens, and its new machines must opt out.
+  // Unlike API_TOKENS_FILE=, this removes no token.
   if (tokens.length === 0 && !singleToken) given.push('API_TOKEN_FILE=')
   if (!files.APP_HEADERS_FILE) saveText(service.files.APP_HEADERS_FILE, null)
   const directory = mkdtempSync('/run/raft-sidecar-secrets-')
