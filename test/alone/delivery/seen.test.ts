@@ -1,4 +1,4 @@
-// When the application is known to have seen the command at which delivery stops. Only then may the status offer a skip.
+// When the application is known to have seen the command at which delivery stops. Only then is a skip offered.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -8,10 +8,10 @@ import { calmProfile, Scene } from '../../scene.ts'
 import type { Host } from '../operator.ts'
 
 /** The script gets the leader first. Each listener has a first command, for which no caller has waited. */
-function play(script: (scene: Scene, ...hosts: Host[]) => void, maxLogEntries = 1000): Promise<void> {
+function play(script: (scene: Scene, ...hosts: Host[]) => void, maxLogEntries = 1000, change = {}): Promise<void> {
   const calm = calmProfile(3)
   const short = { raft: { ...calm.raft, maxLogEntries }, snapshots: { ...calm.snapshots, threshold: 10 } }
-  return Scene.play({ ...calm, ...short, listener: 'stamped' }, (scene) => {
+  return Scene.play({ ...calm, ...short, listener: 'stamped', ...change }, (scene) => {
     const leader = scene.untilManaged()
     propose(scene, leader)
     scene.run(1000)
@@ -88,6 +88,26 @@ test('a refused listener is shown at its own position, and the advice ends with 
     scene.run(4000)
     assert.deepEqual([worstOf(follower), statusOf(follower).listener?.ownPosition], [undefined, undefined])
   }, 2))
+
+test('an emptied database makes its node unready before any caller waits, until a copy replaces it', () =>
+  play(
+    (scene, leader, follower) => {
+      for (let count = 0; count < 40; count++) propose(scene, follower)
+      scene.run(12_000)
+      leader.listener.goBack(0)
+      propose(scene, leader)
+      scene.run(20_000)
+      assert.deepEqual(
+        [verdictOf(leader), verdictOf(follower), scene.leader],
+        ['warning, not ready', 'warning, ready', leader],
+      )
+      leader.listener.restore(follower.listener.database)
+      scene.run(4000)
+      assert.equal(verdictOf(leader), 'well, ready')
+    },
+    2,
+    { isProbeAuto: true, probing: 'probes' },
+  ))
 
 // Seed 600593769, a false alarm: the simulator demanded progress of a node that it kept cut off from the leader.
 test('a standby that starts without a link to the leader holds its commands back, and all nodes warn', () =>
