@@ -8,7 +8,7 @@ import { until } from '../../../../scripts/harness/until.ts'
 import type { Machine } from '../machines/machine.ts'
 import { deb } from '../machines/releases.ts'
 import { sshdSettings } from '../machines/site.ts'
-import { emptySudoLogs, loggedSecrets, secretsOn } from '../machines/sudo-logs.ts'
+import { emptySudoLogs, hasLoggedBackup, loggedSecrets, secretsOn } from '../machines/sudo-logs.ts'
 import { commandsOf } from '../manual.ts'
 import type { World } from '../world.ts'
 import { relabelDeb } from './packages.ts'
@@ -78,6 +78,7 @@ async function checkSudoLogs(world: World, { type }: Tutorial): Promise<void> {
   const [n1, , n3, backupHost] = world.machines
   const secrets = await secretsOn(n1)
   const logged = async () => (await Promise.all(world.members.map((each) => loggedSecrets(each, secrets)))).flat()
+  const logsBackup = async () => (await Promise.all(world.members.map(hasLoggedBackup))).includes(true)
   const emptyLogs = () => Promise.all(world.members.map(emptySudoLogs))
   const printSecret = (filter: string) =>
     type(`echo 'cat /etc/raft-sidecar/orders.secret | ${filter}' | ssh admin@${n1.address} sudo sh`)
@@ -107,7 +108,7 @@ async function checkSudoLogs(world: World, { type }: Tutorial): Promise<void> {
     for (const words of ['secret tokens', 'apply --rotate secret', 'restore --backup copies'])
       await world.unchanged(() => assert.rejects(type(`npx raft-sidecar cluster ${words}`), { stderr: refusal }))
     assert.deepEqual(await logged(), [])
-    for (const machine of world.members) assert.deepEqual(await loggedSecrets(machine, [' backup/']), [])
+    assert.equal(await logsBackup(), false)
     assert.match(await type('npx raft-sidecar cluster secret tokens --allow-sudo-log'), /^root operator token_/m)
     assert.notDeepEqual(await logged(), [])
   })
@@ -136,6 +137,10 @@ async function checkSudoLogs(world: World, { type }: Tutorial): Promise<void> {
     await type(relabelDeb('next', '99.0.0'))
     await sendsNoSecret('s|n3: {|& package: next.deb,|', [n3])
     await sendsNoSecret('s| package: next.deb,||', [n3])
+  })
+  await world.step('With the flag, a restore sends its backup', async () => {
+    assert.match(await type('npx raft-sidecar cluster restore --backup copies --allow-sudo-log'), /^Done\.$/m)
+    assert.equal(await logsBackup(), true)
   })
   await world.step('The dry run names a line of sudoers that exempts the user', async () => {
     const printed = await dryRun()

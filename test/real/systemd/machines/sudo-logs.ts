@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import type { Machine } from './machine.ts'
 
 const logs = '/var/log/sudo-io'
+const printLogs = `find ${logs} -type f -exec zcat --force {} ';'`
 
 /** The peer secret, APP_SECRET and all tokens of the service `orders`. */
 export async function secretsOn(machine: Machine): Promise<readonly string[]> {
@@ -16,10 +17,15 @@ export async function emptySudoLogs(machine: Machine): Promise<void> {
   await machine.sh(`rm -rf ${logs}`)
 }
 
-/** The logs are gzip, and an encoder may wrap its lines. */
+/** Whether a file of `--backup` has been uploaded. */
+export async function hasLoggedBackup(machine: Machine): Promise<boolean> {
+  return (await machine.sh(`${printLogs} | grep -acE 'put [0-9]+ backup' || true`)) !== '0'
+}
+
+/** An encoder may wrap its lines. */
 export async function loggedSecrets(machine: Machine, secrets: readonly string[]): Promise<readonly string[]> {
   const patterns = secrets.flatMap(spellingsOf).map((text) => `-e '${text}'`)
-  const text = `find ${logs} -type f -exec zcat --force {} ';' | tr -d '\\r\\n'`
+  const text = `${printLogs} | tr -d '\\r\\n'`
   const found = (await machine.sh(`${text} | grep -aoF ${patterns.join(' ')} | sort -u`)).split('\n')
   return secrets.filter((secret) => spellingsOf(secret).some((each) => found.includes(each)))
 }
