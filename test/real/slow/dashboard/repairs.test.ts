@@ -1,4 +1,5 @@
-// Held jobs, risky retries, and jobs that change while a dialog is open, in a real browser. Each test has its own queues.
+// Held jobs, risky retries, and jobs that change while a dialog is open, in a real browser.
+// Each test has its own queues.
 
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
