@@ -139,7 +139,7 @@ describe('the check reports', () => {
     [
       'src/server/storage/log/segment.ts',
       "import { open } from 'node:fs/promises'",
-      'storage/ reaches node:fs/promises through Disk: only src/server/storage/disk/node-disk.ts, src/server/storage/disk/held-file.ts, src/server/storage/disk/open-files.ts, src/server/storage/directory/directory-lock.ts import it',
+      'storage/ reaches node:fs/promises through Disk: only src/server/storage/disk/node-disk.ts, src/server/storage/disk/held-file.ts, src/server/storage/disk/open-files.ts, src/server/storage/disk/put-back-now.ts, src/server/storage/directory/directory-lock.ts import it',
     ],
     ['src/server/api/a.ts', "import type { Clock } from '../node/ports.ts'", 'api may not import node/ports.ts'],
     [

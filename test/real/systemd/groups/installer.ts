@@ -103,7 +103,7 @@ export async function checkInstallerGoesBack(world: World): Promise<void> {
   const { clients, members } = world
   const [n1, n2, n3] = world.machines
   const section = 'Restore or recover with the installer'
-  const safeOrder = stepsOf(section)
+  const safeOrder = stepsOf('Restore or recover with the installer')
   const fencingToken = async () => BigInt(await n1.sh('raft-sidecar lock migrations -- printenv RAFT_FENCING_TOKEN'))
   const newName = () => `old-${new Date().toISOString().replace(/[-:]|\.\d+/g, '')}`
   /** Without a hold, and with the source first. */

@@ -24,7 +24,7 @@ require('node:http').createServer(async (request, response) => {
     const { index, timestamp } = commands.at(-1)
     writeFileSync(file + '.new', JSON.stringify({ rows, position: index, positionTimestamp: timestamp }))
     renameSync(file + '.new', file)
-    response.writeHead(204).end()
+    response.writeHead(204, { 'raft-probe': 'true' }).end()
   } catch (error) {
     response.writeHead(500).end(error.message)
   }
