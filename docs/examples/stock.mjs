@@ -1,5 +1,5 @@
 // The stock of articles, with a SQLite database on each machine. docs/webhooks/databases.md explains this program.
-// Change only `migrations`, `apply` and `version`. The hooks work for any tables, and never hold the database in memory.
+// Change only `migrations` and `apply`. The hooks work for any tables, and never hold the database in memory.
 
 import { createHash } from 'node:crypto'
 import { open, rm, writeFile } from 'node:fs/promises'
@@ -36,23 +36,36 @@ db.exec(`
   CREATE TABLE IF NOT EXISTS raft (position INTEGER NOT NULL, version INTEGER NOT NULL) STRICT;
   INSERT INTO raft SELECT 0, 0 WHERE NOT EXISTS (SELECT * FROM raft);
 `)
+transaction(() => migrateTo(1))
 
-// A migration runs just before the first command of its version, and not at the start of the program. So every
-// instance migrates at the same command, also in a replay.
-function applyBatch(commands) {
+function transaction(work) {
   db.exec('BEGIN IMMEDIATE')
   try {
-    let { version } = sql.get`SELECT version FROM raft`
-    const results = commands.map((entry) => {
-      while (version < entry.version) db.exec(migrations[version++])
-      return apply(entry)
-    })
-    sql.run`UPDATE raft SET position = ${commands.at(-1).index}, version = ${version}`
+    const result = work()
     db.exec('COMMIT')
-    return results
+    return result
   } finally {
     if (db.isTransaction) db.exec('ROLLBACK')
   }
+}
+
+function migrateTo(wanted) {
+  const { version } = sql.get`SELECT version FROM raft`
+  if (version >= wanted) return
+  for (const migration of migrations.slice(version, wanted)) db.exec(migration)
+  sql.run`UPDATE raft SET version = ${wanted}`
+}
+
+// A later migration runs just before the first command of its version, and not at the start of the program. So every
+// instance migrates at the same command, also in a replay.
+function applyBatch(commands) {
+  return transaction(() => {
+    sql.run`UPDATE raft SET position = ${commands.at(-1).index}`
+    return commands.map((entry) => {
+      migrateTo(entry.version)
+      return apply(entry)
+    })
+  })
 }
 
 // Gives `use` the path for a temporary copy of the database. A crash may have left an earlier copy there.
@@ -98,5 +111,5 @@ function digest() {
 }
 
 const position = () => sql.get`SELECT position FROM raft`.position
-const hooks = createHooks({ version: 2, position, applyBatch, snapshot, restore, digest })
+const hooks = createHooks({ version: migrations.length, position, applyBatch, snapshot, restore, digest })
 await hooks.listen(Number(process.env.PORT ?? 8080))

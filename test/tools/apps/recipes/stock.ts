@@ -11,8 +11,8 @@ export const stockCommand = [process.execPath, 'stock.mjs'] as const
 /** Applications that start afterwards run this version. The example itself has version 2. */
 export async function installStock({ processes: { directory } }: RecipeCluster, version = 2): Promise<void> {
   const code = await readFile(join(project, 'docs/examples/stock.mjs'), 'utf8')
-  assert.ok(code.includes('version: 2'))
-  await writeFile(join(directory, 'stock.mjs'), code.replace('version: 2', `version: ${version}`))
+  assert.ok(code.includes('version: migrations.length'))
+  await writeFile(join(directory, 'stock.mjs'), code.replace('version: migrations.length', `version: ${version}`))
   if (await mkdir(join(directory, 'node_modules'), { recursive: true }))
     await symlink(project, join(directory, 'node_modules/raft-sidecar'))
 }

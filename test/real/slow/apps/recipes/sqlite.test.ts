@@ -72,6 +72,8 @@ test('the recipe for SQLite passes check-hooks', async (t) => {
   const [one, other] = cluster.ids.map((id) => `http://127.0.0.1:${cluster.get(id).port}/raft`)
   for (const id of cluster.ids) cluster.startApplication(id)
   for (const url of [one, other]) await until('the hooks', () => fetch(`${url}/position`).catch(() => null))
+  // A read works before the first command.
+  edit(cluster, 'n1', 'SELECT count FROM stock')
   const options = ['--secret', secret, '--command', '{"article":"bolt","by":1}', '--timeout-ms', '60000']
   const { stdout } = await promisify(execFile)(process.execPath, [
     sidecarProgram,
