@@ -50,14 +50,6 @@ test('a database of 200 MB reaches a new machine, and is migrated under load, in
     isOver = true
   })
   const untilMore = (goal = count + 20) => Promise.race([load, until('more commands', () => count >= goal)])
-
-  await untilMore()
-  for (const id of ['n1', 'n2']) await cluster.client(id).snapshot({ timeoutMs: 120_000 })
-  await stop('n3')
-  await cluster.processes.kill('n3')
-  await cluster.client('n1').removeMember('n3', { timeoutMs: 60_000 })
-  cluster.processes.start('n4')
-  cluster.startApplication('n4')
   const ready = (id: string) =>
     until(`the instance of ${id}`, () =>
       cluster
@@ -65,6 +57,15 @@ test('a database of 200 MB reaches a new machine, and is migrated under load, in
         .barrier()
         .catch(() => null),
     )
+
+  await untilMore()
+  for (const id of ['n1', 'n2', 'n3']) await ready(id)
+  for (const id of ['n1', 'n2']) await cluster.client(id).snapshot({ timeoutMs: 120_000 })
+  await stop('n3')
+  await cluster.processes.kill('n3')
+  await cluster.client('n1').removeMember('n3', { timeoutMs: 60_000 })
+  cluster.processes.start('n4')
+  cluster.startApplication('n4')
   await ready('n4')
 
   const members = ['n1', 'n2', 'n4']
@@ -80,7 +81,7 @@ test('a database of 200 MB reaches a new machine, and is migrated under load, in
   isOver = true
   await load
 
-  assert.match(await cluster.runShell('raft-sidecar compare --timeout 60s'), /equal|same/)
+  assert.match(await cluster.runShell('raft-sidecar compare --timeout 60s'), /all instances are equal/)
   for (const id of members) {
     await ready(id)
     await stop(id)
