@@ -9,10 +9,10 @@ import { type Answer, setUp } from './listener-kit.ts'
 const unclear: readonly (Answer | Error)[] = [[502], [503], [504], [408], [522], new Error('other side closed')]
 
 /** `isChecked`: whether a health check passes between the attempts. */
-async function hasSeen(answer: Answer | Error, isChecked: boolean): Promise<boolean> {
+async function hasSeen(answer: Answer | Error, isChecked: boolean, warning?: string): Promise<boolean> {
   const { clock, route, start } = setUp(5)
   const gate: HealthGate = {
-    health: { type: 'healthy' },
+    health: { type: 'healthy', warning },
     get askedMs() {
       return isChecked ? clock.monotonicMs() : 0
     },
@@ -34,6 +34,10 @@ test('a listener has seen a command that it has answered itself', async () => {
 test('a failure that a proxy may cause counts only if the health check passes between two of them', async () => {
   for (const answer of unclear)
     assert.deepEqual([await hasSeen(answer, false), await hasSeen(answer, true)], [false, true], String(answer))
+})
+
+test('a health check that a rate limit has answered does not show that the listener has seen a command', async () => {
+  assert.equal(await hasSeen([502], true, 'The check got 429'), false)
 })
 
 test('a command that is refused for its size has not been seen', async () => {

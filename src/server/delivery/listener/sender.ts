@@ -32,8 +32,9 @@ export class ListenerSender {
     const { clock, place, batches, tracker, probing, redelivery, gate } = this.#parts
     const { position: after, missed } = place.now
     const sentMs = clock.monotonicMs()
-    // Batches are sent only while the health check passes.
-    if ((gate?.askedMs ?? 0) > this.#failedMs) batches.suspects.worked()
+    // A proxy may have answered the health check with 429, so only an answer without a warning proves anything.
+    const isWell = gate?.health.type === 'healthy' && gate.health.warning === undefined
+    if (isWell && (gate.askedMs ?? 0) > this.#failedMs) batches.suspects.worked()
     const answer = await this.#send(batch, after)
     const durationMs = clock.monotonicMs() - sentMs
     const record = (outcome: DeliveryOutcome, error: string | null) =>
