@@ -46,7 +46,7 @@ export interface FailedAttempt {
   readonly reason: string
   /** Null when the backoff decides. */
   readonly retryAfterMs: number | null
-  /** The failure is one of TLS or of a rate limit. So the server runs, and starting it is no remedy. */
+  /** A TLS error or a rate limit shows that the server is running, so `status` must not advise starting it. */
   readonly isRunning?: true
 }
 
