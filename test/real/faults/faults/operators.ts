@@ -43,8 +43,9 @@ async function skip({ cluster, number, tell }: Scene): Promise<void> {
       // No listener can have this command, and the refusal then advises `--no-strict`.
       if (cluster.receiver === 'listener' && error instanceof SidecarError && error.code === 'member-unreachable')
         return void (await client.skip(index, { ...options, strict: false }))
-      // An earlier attempt may have succeeded without an answer.
-      if (!(error instanceof SidecarError) || error.code !== 'not-skippable') throw error
+      // An earlier attempt may have succeeded without an answer. A node whose delivery still stops at an earlier
+      // command refuses with the same code, and then the operator must ask again.
+      if (!(error instanceof SidecarError) || !error.message.includes('it is skipped already')) throw error
     }),
   )
 }
