@@ -151,4 +151,6 @@ it('the status blames no TLS and offers no skip when a proxy without a backend d
   const said = await toListener(t, `http://${await serve(t, replying(''))}`, null)
   assert.match(said, /other side closed\. Delivery stops at command 6/)
   assert.doesNotMatch(said, /skip|TLS/)
+  const section = /crashes or hangs it, read \\?"(.+?)\\?" in the manual/.exec(said)?.[1]
+  assert.ok(readFileSync('docs/operate/troubleshooting.md', 'utf8').includes(`\n## ${section}\n`), said)
 })
