@@ -15,11 +15,15 @@ const bytesPerTurn = 64 * 1024
 const carriageReturn = 13
 const lineFeed = 10
 
-/** Calls `use` with each line, without its line end, and its number from 1. Throws Refusal, or what `use` throws. */
+/**
+ * Calls `use` with the JSON text of each line, and its number from 1. If a line has a prefix, `textStartOf` says where
+ * it ends. The prefix does not count towards `maxTextBytes`. Throws Refusal, or what the two functions throw.
+ */
 export async function readLines(
   body: Buffer,
-  maxLineBytes: number,
-  use: (line: Buffer, number: number) => void,
+  maxTextBytes: number,
+  use: (text: Buffer, number: number, prefix: Buffer | null) => void,
+  textStartOf?: (line: Buffer, number: number) => number,
 ): Promise<void> {
   if (body.length === 0) throw new Refusal('invalid-command', 'The body is empty: send one JSON text per line.')
   let turnStart = 0
@@ -30,9 +34,11 @@ export async function readLines(
     if (line.length === 0 && number > 1 && isBlank(body.subarray(start))) return
     if (number > maxLines) throw tooLarge(`more than ${maxLines} lines`)
     if (line.length === 0) throw new Refusal('invalid-command', `Line ${number} is empty: send one JSON text per line.`)
-    readBatchLine(line, () => {
-      if (line.length > maxLineBytes) throw commandTooLarge(`Line ${number}`, maxLineBytes)
-      use(line, number)
+    const prefix = textStartOf === undefined ? null : line.subarray(0, textStartOf(line, number))
+    const text = prefix === null ? line : line.subarray(prefix.length)
+    readBatchLine(text, () => {
+      if (text.length > maxTextBytes) throw commandTooLarge(`Line ${number}`, maxTextBytes)
+      use(text, number, prefix)
     })
     start = end + 1
     if (number % linesPerTurn === 0 || start - turnStart >= bytesPerTurn) {

@@ -16,15 +16,29 @@ import { refuseConditions } from '../http/parameters.ts'
 import { ProblemResponse } from '../http/problem.ts'
 import { proposalHeaders, proposalHeadersOf, proposalProblems } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { CommittedResponse } from '../http/schemas.ts'
+import { CommittedResponse, closed } from '../http/schemas.ts'
 import { offHeap } from '../http/unsent.ts'
 import type { ApiContext } from '../options.ts'
+import { commandStartOf, readFields } from './keyed-line.ts'
 import { requireReceiver } from './receiver.ts'
 import { CommandQuery, CommandResponse } from './schemas.ts'
 import { requireVersion } from './version.ts'
 
 const resultsPerTurn = 500
 const maxPieceLength = 4 * 1024 * 1024
+
+const BatchQuery = Type.Object(
+  {
+    ...CommandQuery.properties,
+    lines: Type.Optional(
+      Type.Enum(['keyed'], {
+        description:
+          'keyed: each line is its own Idempotency-Key, a tab, its own traceparent, a tab, and the command. An empty field is taken from the headers. A line that gets `too-many-keys` does not stop the later lines',
+      }),
+    ),
+  },
+  closed,
+)
 
 const { code, detail, outcome, index, term } = ProblemResponse.properties
 const BatchFailure = Type.Object({ code, detail, outcome, index, term })
@@ -56,7 +70,7 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
       summary: 'Propose many commands together',
       description:
         'The commands travel together and take effect in their order, but they are not a transaction. A batch has at most 10,000 lines and 16 MiB, or MAX_PENDING_BYTES if that is less. When a line is not a command, `detail` names the line and nothing is proposed. With the Idempotency-Key K, line 1 has the key K/1. K can have at most 249 characters. The order also holds across a failover, or a retry with the same key. Other writes may come between the lines. When a line is refused or times out, the node refuses the later lines that it has not yet sent to the leader. One refusal does not stop the later lines: that of a line whose idempotency key was already used for a different command.',
-      query: CommandQuery,
+      query: BatchQuery,
       headers: proposalHeaders,
       body: {
         'application/x-ndjson': Type.String({
@@ -77,7 +91,7 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
       const type = bodyTypeOf(headers)
       if (type !== 'lines' && type !== 'form')
         throw unsupportedType(headers, 'a batch as application/x-ndjson in UTF-8, one JSON command per line')
-      const { key: batchKey, traceparent } = proposalHeadersOf(headers, maxBatchKeyLength)
+      const { key: batchKey, traceparent: batchTrace } = proposalHeadersOf(headers, maxBatchKeyLength)
       const body = await readProposal(request, context, maxBytes, () => tooLarge(`more than ${maxBytes} bytes`))
       const { wait = 'applied' } = request.query
       let proposed: ReturnType<typeof node.proposeBatch>
@@ -85,11 +99,13 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
       const lease = bodies.hold(body.length)
       try {
         const commands: NewCommand[] = []
-        await readLines(body, maxCommandBytes, (payload, line) => {
+        const take = (payload: Buffer, line: number, fields: Buffer | null) => {
           requireJson(payload, `Line ${line}`)
-          const key = batchKey === null ? null : `${batchKey}/${line}`
+          const defaults = { key: batchKey === null ? null : `${batchKey}/${line}`, traceparent: batchTrace }
+          const { key, traceparent } = fields === null ? defaults : readFields(fields, line, defaults)
           commands.push({ kind: 'json', payload, key, traceparent })
-        })
+        }
+        await readLines(body, maxCommandBytes, take, request.query.lines === 'keyed' ? commandStartOf : undefined)
         const leftMs = await waitForMinIndex(node, request)
         requireVersion(node, request.query.version)
         proposed = node.proposeBatch(commands, wait, leftMs)

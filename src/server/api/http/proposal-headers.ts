@@ -11,24 +11,24 @@ export interface ProposalHeaders {
 }
 
 /** Throws Refusal when the idempotency key is not valid. */
-export function proposalHeadersOf(headers: IncomingHttpHeaders, maxKeyLength = 255): ProposalHeaders {
+export function proposalHeadersOf(headers: IncomingHttpHeaders, maxKeyLength?: number): ProposalHeaders {
   const key = headers['idempotency-key']
   return {
-    key: key === undefined ? null : parseKey(String(key), maxKeyLength),
+    key: key === undefined ? null : parseIdempotencyKey(String(key), 'The header Idempotency-Key', maxKeyLength),
     traceparent: traceparentOf(headers),
   }
 }
 
 /**
  * The key has 1 to 255 visible ASCII characters. They may be a quoted string, as in the draft of the IETF. Both forms
- * name the same key.
+ * name the same key. `what` names the text in the refusal.
  */
-function parseKey(text: string, maxLength: number): string {
+export function parseIdempotencyKey(text: string, what: string, maxLength = 255): string {
   const key = text.startsWith('"') ? unquote(text) : text
   if (key !== null && key.length <= maxLength && /^[\x21-\x7e]+$/.test(key)) return key
   throw new Refusal(
     'invalid-parameter',
-    `The header Idempotency-Key is not 1 to ${maxLength} visible ASCII characters, bare or in double quotes.`,
+    `${what} is not 1 to ${maxLength} visible ASCII characters, bare or in double quotes.`,
   )
 }
 

@@ -129,6 +129,50 @@ test('each command of a batch has an idempotency key that is derived from the ke
   assert.match(String(long.json.detail), /1 to 249 visible ASCII/)
 })
 
+const traceOf = (digit: string) => `00-${digit.repeat(32)}-${digit.repeat(16)}-01`
+
+test('a keyed line has its own key and trace, and takes an empty field from the headers', async (t) => {
+  const { node, send } = await startApi(t)
+  const [own, shared, longest] = [traceOf('1'), traceOf('2'), 'k'.repeat(255)]
+  const body = `a\t${own}\t1\n\t${own}\t[\t2]\r\n"\\"q"\t\t3\n\t\t4\n${longest}\tinvalid\t5\n\n`
+  const fieldsWith = async (headers: Record<string, string>) => {
+    assert.equal((await batch(send, body, headers, '?lines=keyed')).status, 200)
+    return node.batches.at(-1)?.commands.map(({ key, traceparent }) => [key, traceparent])
+  }
+  assert.deepEqual(await fieldsWith({ 'idempotency-key': 'K', traceparent: shared }), [
+    ['a', own],
+    ['K/2', own],
+    ['"q', shared],
+    ['K/4', shared],
+    [longest, null],
+  ])
+  assert.deepEqual((await fieldsWith({}))?.[3], [null, null])
+  assert.deepEqual(textsOf(node), ['1', '[\t2]', '3', '4', '5'])
+})
+
+test('MAX_COMMAND_BYTES counts only the command of a keyed line', async (t) => {
+  const { send } = await startApi(t)
+  const sendOf = (bytes: number) => batch(send, `k\t${traceOf('1')}\t"${'x'.repeat(bytes - 2)}"`, {}, '?lines=keyed')
+  assert.equal((await sendOf(1_024)).status, 200)
+  assert.equal((await sendOf(1_025)).json.code, 'command-too-large')
+})
+
+for (const [what, line, code, detail] of [
+  ['no tab', '2', 'invalid-command', /^Line 2 has fewer than two tabs/],
+  ['one tab', 'k\t2', 'invalid-command', /^Line 2 has fewer than two tabs/],
+  ['no command', 'k\t\t', 'invalid-command', /^Line 2 is not valid JSON/],
+  ['a space in its key', 'a b\t\t2', 'invalid-parameter', /^The key of line 2 is not 1 to 255/],
+  ['a key beyond ASCII', 'ü\t\t2', 'invalid-parameter', /^The key of line 2/],
+  ['a key that is too long', `${'k'.repeat(256)}\t\t2`, 'invalid-parameter', /^The key of line 2/],
+] as const) {
+  test(`a keyed line with ${what} is refused, and no command is proposed`, async (t) => {
+    const { node, send } = await startApi(t)
+    const { status, json } = await batch(send, `a\t\t1\n${line}`, {}, '?lines=keyed')
+    assert.deepEqual([status, json.code, json.outcome, node.batches.length], [400, code, 'not_applied', 0])
+    assert.match(String(json.detail), detail)
+  })
+}
+
 const refused: readonly [what: string, body: string | Buffer, status: number, code: string, detail: RegExp][] = [
   ['an empty body', '', 400, 'invalid-command', /The body is empty/],
   ['an empty line', '1\n\n2', 400, 'invalid-command', /^Line 2 is empty/],
