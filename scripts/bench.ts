@@ -19,6 +19,7 @@ import { measureFleet, measureIdle, measureJoin } from './bench/fleet.ts'
 import { measureFootprint, measureSlowLoad } from './bench/footprint.ts'
 import { measureRestore, measureStart, measureWithBackups } from './bench/history.ts'
 import { measureChildren, measureEmptyNode, measureTurns } from './bench/job-features.ts'
+import { bursts, listenerCases, measureListeners } from './bench/listeners.ts'
 import { countersOn, measureEntries } from './bench/machine.ts'
 import { count, listOf, oneOf, positive, positiveOrZero, readOptions, refuse } from './bench/options.ts'
 import { installedRabbitMq, rabbitMqInZones } from './bench/rabbitmq.ts'
@@ -39,11 +40,11 @@ import {
   measureWarmStart,
 } from './bench/service-cases.ts'
 import { measureExpiry, measureLocks, measureWatches } from './bench/store.ts'
-import { floor, installedEtcd, type System, sidecar } from './bench/systems.ts'
+import { etcdVersion, floor, installedEtcd, type System, sidecar } from './bench/systems.ts'
 import { incidents, measureTail, tailCases } from './bench/tail.ts'
 import { loads, measureThroughput } from './bench/throughput.ts'
 import { measureCommands, measureLoading, measureTransfers } from './bench/wallets.ts'
-import { measureDelivered, measureDisk, measureListeners, measurePauses } from './bench/webhooks.ts'
+import { measureDelivered, measureDisk, measurePauses } from './bench/webhooks.ts'
 import { measureLongWorkflow, measureWaiting } from './bench/workflows.ts'
 import { etcdInZones, measureZones, sidecarsInZones, zoneCases } from './bench/zones.ts'
 import { project } from './build/compile.ts'
@@ -59,6 +60,7 @@ interface Part {
 const options = readOptions(process.argv.slice(2))
 const part = options.part === 'throughput' && options.load === 'application' ? 'application' : options.part
 const partsWithCases = [
+  'listeners',
   'application',
   'headline',
   'jobs',
@@ -77,19 +79,21 @@ const partsWithCases = [
 const hasCases = partsWithCases.includes(part)
 if (options.case !== undefined && (!hasCases || part === 'clients'))
   refuse(
-    '--case without --load application, or --part headline, jobs, machine, webhooks, store, fleet, history, backups, routing, tail, footprint or zones',
+    '--case without --load application, or --part listeners, headline, jobs, machine, webhooks, store, fleet, history, backups, routing, tail, footprint or zones',
   )
 if (part === 'routing' && whyNotAllProxies())
   refuse('--part routing without its proxies: run "apt-get install haproxy nginx caddy"')
-const usualRounds = { 'fail-over': '50', jobs: '7', tail: '3', footprint: '3' }[part] ?? (hasCases ? '6' : '12')
+const usualRounds =
+  { listeners: '3', 'fail-over': '50', jobs: '7', tail: '3', footprint: '3' }[part] ?? (hasCases ? '6' : '12')
 const rounds = count('rounds', options.rounds ?? usualRounds)
 // At the rate of the part tail, a regular snapshot comes every 25 seconds.
 const usualSeconds =
-  { zones: '0.7', jobs: '1', headline: '1', tail: '26', footprint: '15' }[part] ?? (hasCases ? '2' : '1')
+  { listeners: '3', zones: '0.7', jobs: '1', headline: '1', tail: '26', footprint: '15' }[part] ??
+  (hasCases ? '2' : '1')
 const seconds = positive('seconds', options.seconds ?? usualSeconds)
 const warmUpSeconds = positive(
   'warm-up',
-  options['warm-up'] ?? { zones: '1.5', tail: '7', footprint: '180' }[part] ?? '3',
+  options['warm-up'] ?? { listeners: '5', zones: '1.5', tail: '7', footprint: '180' }[part] ?? '3',
 )
 const turns = { rounds, forMs: seconds * 1000, warmUpMs: warmUpSeconds * 1000 }
 const delays = {
@@ -125,6 +129,14 @@ const wakeUpsColumn = 'wake-ups: how often the main threads of all nodes wake up
 const recoveryColumns =
   'join, restart: time until the node has caught up. p99: writes of 8 clients during the snapshot and the join. peak: memory of the leader.'
 const parts: Readonly<Record<string, Part>> = {
+  listeners: {
+    columns: `Each case is bytes of a command : callers. per second, p50, p99: until all three listeners have a command.
+µs: CPU time of one process per command.`,
+    measure(systems) {
+      const sidecars = systems.filter(({ checkout }) => checkout !== undefined)
+      return measureListeners([...sidecars, ...etcd()], chosenCases([...listenerCases.keys()]), turns)
+    },
+  },
   throughput: {
     columns: 'µs: CPU time of one node per command. MiB: memory of one node.',
     measure(systems) {
@@ -196,13 +208,12 @@ ${wakeUpsColumn}`,
       }),
   },
   webhooks: {
-    columns: `In the cases listeners and disk, all but the last system have listeners. In delivered, only the first has.
+    columns: `In the case disk, all but the last system have listeners. In delivered, only the first has.
 µs: CPU time per command. MiB: the largest node.
 at once: the most instances that were taking a snapshot. snapshots: the fewest that one instance took.`,
     measure: (systems) =>
-      measureCases(['every-node', 'listeners', 'delivered', 'disk', 'pauses'], (name) => {
+      measureCases(['every-node', 'delivered', 'disk', 'pauses'], (name) => {
         const earlier = others.map((system) => ({ ...system, cores }))
-        if (name === 'listeners') return measureListeners(ours, earlier, slots(), turns)
         if (name === 'delivered') return measureDelivered(ours, earlier, turns)
         if (name === 'disk') return measureDisk(ours, earlier, size ?? 1_000_000, Math.ceil(rounds / 3))
         if (name === 'pauses') return measurePauses([ours, ...earlier], size ?? 500, slots(), turns)
@@ -326,6 +337,8 @@ const ratio = results.some(({ system }) => system === 'typescript')
   : 'the first line ÷ the line above it'
 if (part === 'fail-over' || part === 'routing') console.log(`${distributions(measurements, names)}\n\n${columns}`)
 else console.log(`${table(results)}\n\nMedians ± noise. ratio: ${ratio}.\n${columns}`)
+if (all.some(({ system }) => system === 'etcd')) console.log(`etcd ${etcdVersion()}, Node.js ${process.versions.node}.`)
+if (part === 'listeners') for (const burst of bursts(measurements, ours.name)) console.log(burst)
 if (hasDelays) console.log(`Through a follower, with ${delays.hopMs} ms a hop and ${delays.syncMs} ms a sync.`)
 for (const { case: name, ratios } of summarize(measurements, [ours.name, adapter.name], true)) {
   const share = ratios['jobs/s']?.median.toFixed(2)

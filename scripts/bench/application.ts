@@ -1,10 +1,8 @@
 // What applications get: processes with the built client, beside as many with the Go client of etcd.
 
-import { spawnSync } from 'node:child_process'
-import { join } from 'node:path'
-import { compiledDirectory } from '../build/compile.ts'
 import { freePorts } from '../harness/ports.ts'
 import { Cluster } from './cluster.ts'
+import { buildEtcdProgram } from './etcd-program.ts'
 import { loadFor, type Served, together } from './load.ts'
 import { profile } from './profiles.ts'
 import { Program } from './program.ts'
@@ -44,8 +42,6 @@ interface Subject {
   run(callers: number, forMs: number): Promise<Served>
 }
 
-const etcdClient = join(compiledDirectory, 'bench-etcd-client')
-
 export function measureApplication(
   systems: readonly System[],
   title: keyof typeof applicationCases,
@@ -56,9 +52,9 @@ export function measureApplication(
     const subjects: Subject[] = []
     for (const system of systems) {
       const chosen: Case = applicationCases[title]
-      const takesPart =
-        system.name === 'etcd' ? buildEtcdClient() : system.checkout !== undefined || chosen.hasConnections
-      if (takesPart) subjects.push(await start(own, system, chosen))
+      const etcdClient = system.name === 'etcd' ? buildEtcdProgram('etcd-client') : null
+      if (etcdClient !== null || system.checkout !== undefined || (system.name !== 'etcd' && chosen.hasConnections))
+        subjects.push(await start(own, system, chosen, etcdClient))
     }
     for (const { run } of subjects) await run(Math.max(...clients), warmUpMs)
     const cases = new Map(clients.map((count) => [`${title} ${count}`, count]))
@@ -97,14 +93,19 @@ export function measureApplication(
   })
 }
 
-async function start(own: Own, system: System, { call, through, hasConnections }: Case): Promise<Subject> {
+async function start(
+  own: Own,
+  system: System,
+  { call, through, hasConnections }: Case,
+  etcdClient: string | null,
+): Promise<Subject> {
   const { name, checkout } = system
   const cluster = own(await Cluster.prepare(system))
   const startClient = async ({ apiPort }: Node) =>
     own(
-      checkout === undefined
-        ? new Program<Application>(etcdClient, [apiPort])
-        : await Program.start<Application>('application', [checkout, apiPort], system),
+      etcdClient === null
+        ? await Program.start<Application>('application', [checkout ?? '', apiPort], system)
+        : new Program<Application>(etcdClient, [apiPort]),
     )
   const clients: Program<Application>[] = []
   for (const node of cluster.nodes) {
@@ -135,16 +136,4 @@ async function start(own: Own, system: System, { call, through, hasConnections }
       return together(await Promise.all(clients.map((client) => client.call('run', calls))))
     },
   }
-}
-
-/** Uses the sources that Debian installs, and downloads nothing. */
-function buildEtcdClient(): boolean {
-  const env = { ...process.env, GO111MODULE: 'off', GOPATH: '/usr/share/gocode', GOFLAGS: '', CGO_ENABLED: '0' }
-  const source = join(import.meta.dirname, 'programs/etcd-client.go')
-  const { status } = spawnSync('go', ['build', '-o', etcdClient, source], { env, stdio: ['ignore', 2, 2] })
-  if (status !== 0)
-    console.log(
-      'etcd is left out because its Go client cannot be built: run "apt-get install golang-go golang-etcd-server-dev"',
-    )
-  return status === 0
 }

@@ -10,12 +10,18 @@ const usage = `npm run bench -- [OPTIONS]
   --no-build        takes the checkouts of --against as they were last built
   --without A,B,…   leaves out some of floor, etcd, bullmq-adapter, bullmq, bullmq-replicas, rabbitmq and restate
                     floor is a tiny Node.js program that only writes each request to three disks
-  --part PART       throughput (default), headline, jobs, clients, machine, webhooks, store, fleet, routing,
-                    zones, history, backups, tail, footprint, fail-over, log or snapshots
-  --rounds N        default 12, 7 for jobs, 3 for tail and footprint, 6 for other cases, 50 for fail-over;
-                    four times as many halve the noise
+  --part PART       listeners (default), throughput (default with --load), headline, jobs, clients, machine, webhooks,
+                    store, fleet, routing, zones, history, backups, tail, footprint, fail-over, log or snapshots
+  --rounds N        default 12, 7 for jobs, 3 for listeners, tail and footprint, 6 for other cases,
+                    50 for fail-over; four times as many halve the noise
   --json FILE       writes the results and all measurements
   --pin A/B/C/D     cores of the leader, of each follower and of the load, as taskset takes them: 0/1/2/3-5
+Cases of --part listeners, the main job, in about four minutes: commands with idempotency keys go through a follower to
+three listeners made with createListener; beside puts of etcd's Go client, with a watch on each member.
+It takes --case, --seconds (default 3), --warm-up (default 5, for each case) and --profile:
+  128:1, 128:64       bytes of a command : callers, each of which proposes one command at a time
+  16384:1, 16384:64
+  524288:1, 524288:64
 Only for --part throughput, headline, jobs, clients, machine, webhooks, store, fleet and history:
   --load KIND       for throughput: application (one process with the client library), or plain connections that
                     send commands (default), keys, reads or batches
@@ -65,7 +71,6 @@ Cases of --part machine, with an instance on every node:
   loading             1,000,000 wallets, without nodes: the heap that loading their snapshot needs, beside the state
 Cases of --part webhooks, with an instance on every node:
   every-node          as for --load application: commands per second with APP_URL, and memory
-  listeners           commands per second that reach all three listeners, and memory; beside applications with APP_URL
   delivered           one proposal at a time with wait=delivered, beside APP_URL here and in --against
   disk                1,000,000 commands, in a third as many rounds: disk with listeners, beside no application
   pauses              500 ms for each automatic snapshot: the most instances that pause at once
@@ -124,10 +129,10 @@ const declared = {
   'no-build': { type: 'boolean' },
   'with-options': { type: 'boolean', default: false },
   without: { type: 'string' },
-  part: { type: 'string', default: 'throughput' },
+  part: { type: 'string' },
   rounds: { type: 'string' },
   json: { type: 'string' },
-  load: { type: 'string', default: 'commands' },
+  load: { type: 'string' },
   clients: { type: 'string' },
   seconds: { type: 'string' },
   pin: { type: 'string' },
@@ -162,7 +167,9 @@ const unusedByTail = ['load', 'clients', 'packages', 'servers', 'with-options', 
 const unusedByRouting = ['pin', ...optionsOfLoad.filter((name) => name !== 'case' && name !== 'size')]
 
 export function readOptions(args: string[]) {
-  const { values: options, tokens } = parse(args)
+  const { values, tokens } = parse(args)
+  const part = values.part ?? (values.load === undefined ? 'listeners' : 'throughput')
+  const options = { ...values, part, load: values.load ?? 'commands' }
   if (options.help) {
     console.log(usage)
     process.exit()
@@ -184,6 +191,7 @@ export function readOptions(args: string[]) {
 
 function unusedBy(part: string): readonly string[] {
   if (part === 'zones') return unusedByZones
+  if (part === 'listeners') return [...optionsOfDelays, ...unusedByTail, 'size']
   if (part === 'tail' || part === 'footprint') return [...optionsOfDelays, ...unusedByTail]
   if (part === 'clients') return []
   if (part === 'routing' || part === 'backups') return [...optionsOfDelays, ...unusedByRouting]

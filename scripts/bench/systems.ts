@@ -118,7 +118,7 @@ export const floor: System = {
  * less CPU time.
  */
 export function installedEtcd(): System | null {
-  if (spawnSync('etcd', ['--version']).error !== undefined) return null
+  if (etcdVersion() === null) return null
   const item: Request = (key, bytes) => `{"key":"${base64(key)}","value":"${'eHh4'.repeat(bytes / 3)}"}`
   const put: Request = (key, bytes) => http('POST', '/v3/kv/put', item(key, bytes))
   return {
@@ -157,6 +157,12 @@ export function installedEtcd(): System | null {
       },
     },
   }
+}
+
+/** Null when etcd is not installed. */
+export function etcdVersion(): string | null {
+  const { error, stdout } = spawnSync('etcd', ['--version'], { encoding: 'utf8' })
+  return error === undefined ? (/\d\S+/.exec(stdout)?.[0] ?? 'unknown') : null
 }
 
 function base64(key: number): string {

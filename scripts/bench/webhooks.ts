@@ -16,25 +16,6 @@ import { commandBytes, keys, measureCalls, send } from './throughput.ts'
 type Receiver = 'listener' | 'hooks' | 'none'
 type Subject = Awaited<ReturnType<typeof start>>
 
-/** The time runs until every instance has every command, because a proposal does not wait for a listener. */
-export function measureListeners(
-  ours: System,
-  others: readonly System[],
-  callers: number,
-  turns: Turns,
-): Promise<Measurement[]> {
-  return inScope(async (own) => {
-    const subjects = await startBesideListeners(own, ours, others, 'hooks')
-    for (const { run } of subjects) await run(callers, turns.warmUpMs)
-    const cases = new Map([[`listeners ${callers}`, null]])
-    return await measureInTurn(subjects, cases, turns.rounds, async ({ cluster, instances, run }) => {
-      const pids = instances.map(({ pid }) => pid)
-      const calls = await measureCalls(cluster, await cluster.leader(), pids, () => run(callers, turns.forMs))
-      return { ...calls, 'node MiB': cluster.largestMiB('now') }
-    })
-  })
-}
-
 /** One caller waits for its own instance: for a listener with `wait=delivered`, and for hooks as usual. */
 export function measureDelivered(ours: System, others: readonly System[], turns: Turns): Promise<Measurement[]> {
   return inScope(async (own) => {
@@ -69,7 +50,9 @@ export function measureDisk(
   rounds: number,
 ): Promise<Measurement[]> {
   return inScope(async (own) => {
-    const subjects = await startBesideListeners(own, ours, others, 'none')
+    const subjects: Subject[] = []
+    for (const system of [ours, ...others]) subjects.push(await start(own, system, 'listener'))
+    subjects.push(await start(own, { ...ours, name: 'no application' }, 'none'))
     const cases = new Map([[`disk ${commands}`, null]])
     return await measureInTurn(subjects, cases, rounds, async ({ cluster, catchUp }) => {
       await send(cluster, 'batches', commands)
@@ -117,14 +100,6 @@ export function measurePauses(
 export function mostAtOnce(pauses: readonly Pause[]): number {
   const countAt = (atMs: number) => pauses.filter(({ fromMs, untilMs }) => fromMs <= atMs && atMs < untilMs).length
   return Math.max(0, ...pauses.map(({ fromMs }) => countAt(fromMs)))
-}
-
-/** Starts listeners for each checkout, and then this checkout with `receiver`. All ratios are those of the first. */
-async function startBesideListeners(own: Own, ours: System, others: readonly System[], receiver: Receiver) {
-  const subjects: Subject[] = []
-  for (const system of [ours, ...others]) subjects.push(await start(own, system, 'listener'))
-  const twin = { ...ours, name: receiver === 'hooks' ? 'with APP_URL' : 'no application' }
-  return [...subjects, await start(own, twin, receiver)]
 }
 
 async function start(own: Own, system: System, receiver: Receiver) {

@@ -14,6 +14,7 @@ test('the benchmark refuses a wrong option at once, with one line that names it'
     [() => readOptions(['--part', 'jobs', '--hop-ms', '1']), /--hop-ms: it has no effect/],
     [() => readOptions(['--part', 'zones', '--clients', '1']), /--clients: it has no effect/],
     [() => readOptions(['--part', 'tail', '--clients', '1']), /--clients: it has no effect/],
+    [() => readOptions(['--clients', '1']), /--clients: it has no effect on --part listeners/],
     [() => readOptions(['--against', import.meta.dirname]), /it has no package\.json/],
     [() => readOptions(['--json', join(import.meta.dirname, 'missing/out.json')]), /--json .* write to/],
     [() => readOptions(['--json', import.meta.dirname]), /--json .* write to/],
@@ -26,6 +27,11 @@ test('the benchmark refuses a wrong option at once, with one line that names it'
     assert.match(line, message)
     assert.doesNotMatch(line, /\n/)
   }
+})
+
+test('the benchmark times the listeners, unless a part or a load is given', () => {
+  const parts = [[], ['--load', 'keys'], ['--part', 'jobs']].map((args) => readOptions(args).part)
+  assert.deepEqual(parts, ['listeners', 'throughput', 'jobs'])
 })
 
 test('a list of the benchmark may have spaces after its commas', () => {
