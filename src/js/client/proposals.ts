@@ -4,6 +4,7 @@ import { inspect } from 'node:util'
 import { sendBatch, writeTogether } from './calls/batch.ts'
 import type { Caller, CallOptions } from './calls/caller.ts'
 import { Gathering } from './calls/gathering.ts'
+import { keyedLine, proposeKeyed } from './calls/keyed-batch.ts'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
 import { type Body, idempotencyKey, jsonOf, requestOf, retried } from './calls/request.ts'
 import type { Endpoint } from './calls/send.ts'
@@ -41,21 +42,31 @@ const places = {
 
 const batchTarget = 'POST /v1/commands/batch'
 
+/** Calls without a key and a trace context have their own batches, which nodes of every release take. */
+interface Gatherings {
+  readonly plain: Gathering
+  readonly keyed: Gathering
+}
+
 export function createPropose(caller: Caller): (command: unknown, options?: ProposeOptions) => Promise<never> {
   // A request has only one `wait` and one version.
   const gatherings = {
-    applied: new Map<number, Gathering>(),
-    committed: new Map<number, Gathering>(),
-    delivered: new Map<number, Gathering>(),
+    applied: new Map<number, Gatherings>(),
+    committed: new Map<number, Gatherings>(),
+    delivered: new Map<number, Gatherings>(),
   }
-  function gatheringFor(wait: keyof typeof gatherings, version: number): Gathering {
-    let gathering = gatherings[wait].get(version)
-    if (gathering === undefined) {
+  function gatheringsFor(wait: keyof typeof gatherings, version: number): Gatherings {
+    let found = gatherings[wait].get(version)
+    if (found === undefined) {
       const query = { ...(wait !== 'applied' && { wait }), ...(version !== 1 && { version: String(version) }) }
-      gathering = new Gathering(writeTogether(caller, batchTarget, query, nodeFor(caller, wait)))
-      gatherings[wait].set(version, gathering)
+      const node = nodeFor(caller, wait)
+      found = {
+        plain: new Gathering(writeTogether(caller, batchTarget, query, node)),
+        keyed: new Gathering(proposeKeyed(caller, { query, node })),
+      }
+      gatherings[wait].set(version, found)
     }
-    return gathering
+    return found
   }
   const alone = async (options: ProposeOptions | undefined, ...body: Body) => {
     const request = requestOf('propose', 'POST /v1/commands', toSend(options), places, ...body)
@@ -64,13 +75,17 @@ export function createPropose(caller: Caller): (command: unknown, options?: Prop
   return async (command, options) => {
     const version = versionOf('propose', options)
     if (command instanceof Uint8Array) return await alone(options, new Uint8Array(command), 'application/octet-stream')
-    const line = jsonOf(caller.json, command)
+    const text = jsonOf(caller.json, command)
     if (options !== undefined) refuseUnknown('propose', options, places)
     const wait = options?.wait ?? 'applied'
-    // A request has only one key and one trace context. The sidecar explains a wrong `wait`.
-    if (!Object.hasOwn(gatherings, wait) || options?.key !== undefined || options?.traceparent !== undefined)
-      return await alone(options, line)
-    return await gatheringFor(wait, version).add<never>(line, options, (left) => alone({ ...options, ...left }, line))
+    const isKeyed = options?.key !== undefined || options?.traceparent !== undefined
+    const line = isKeyed ? keyedLine(options.key, options.traceparent, text) : text
+    // The sidecar explains a wrong `wait`.
+    if (!Object.hasOwn(gatherings, wait) || line === null) return await alone(options, text)
+    const gathering = gatheringsFor(wait, version)[isKeyed ? 'keyed' : 'plain']
+    // The application may change its object while the call waits, for example to give the next call another key.
+    const own = options && { ...options }
+    return await gathering.add<never>(line, own, (left) => alone({ ...own, ...left }, text))
   }
 }
 

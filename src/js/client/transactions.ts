@@ -83,7 +83,7 @@ export class Transactions {
     }
   }
 
-  async #sendTogether<One extends Call>(calls: readonly One[], timeoutMs: number): Promise<readonly One[]> {
+  async #sendTogether(calls: readonly Call[], timeoutMs: number): Promise<readonly Call[]> {
     const deadlineMs = nowMs() + timeoutMs
     const refused = await this.#together(calls, timeoutMs)
     // A full disk takes finishes and steps, but not in one entry with transactions that only add data.

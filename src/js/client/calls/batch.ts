@@ -98,7 +98,7 @@ function isFinal(error: SidecarError): boolean {
 }
 
 /** Returns the `results` of a batch's answer. Throws `malformed-answer` unless there is one for each write. */
-function resultsOf(answer: unknown, count: number): readonly object[] {
+export function resultsOf(answer: unknown, count: number): readonly object[] {
   const results = (answer as { readonly results?: readonly object[] } | null)?.results
   if (results?.length === count) return results
   throw malformed(`The sidecar did not answer with one result for each of ${count} commands`, 200, true)
@@ -160,13 +160,13 @@ const statuses: Readonly<Record<string, number>> = {
   'malformed-answer': 200,
 }
 
-/** Resolves or rejects one call of a batch. An error gets the HTTP status that the call would have had alone. */
+/** Gives the error of a line the HTTP status that its call would have had alone. */
+export function asIfAlone(error: SidecarError): SidecarError {
+  if (error.status !== 200) return error
+  return new SidecarError(error.message, { ...error, status: statuses[error.code] ?? 503 })
+}
+
 function settle({ resolve, reject }: Call, answer: unknown): void {
-  if (!(answer instanceof SidecarError)) resolve(answer)
-  else
-    reject(
-      answer.status === 200
-        ? new SidecarError(answer.message, { ...answer, status: statuses[answer.code] ?? 503 })
-        : answer,
-    )
+  if (answer instanceof SidecarError) reject(asIfAlone(answer))
+  else resolve(answer)
 }

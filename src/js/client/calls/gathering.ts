@@ -3,6 +3,7 @@
 
 import { afterTurn, inBackgroundAfter, nowMs } from '../clock.ts'
 import { type CallOptions, defaultTimeoutMs } from './caller.ts'
+import { untilAborted } from './waiting.ts'
 
 /** Makes the call in a request of its own. */
 export type Alone = (options: CallOptions) => Promise<unknown>
@@ -14,24 +15,21 @@ export interface Call {
   readonly isOfAttempt: boolean
   readonly resolve: (answer: unknown) => void
   readonly reject: (error: unknown) => void
+  readonly alone: Alone
+  readonly signal: AbortSignal | undefined
+  readonly deadlineMs: number
 }
 
 /**
  * Sends the calls in one request, and settles them. Resolves with those that had no effect, and must travel alone to
  * get their own answer.
  */
-export type Together = <One extends Call>(calls: readonly One[], timeoutMs: number) => Promise<readonly One[]>
-
-interface Waiting extends Call {
-  readonly alone: Alone
-  readonly signal: AbortSignal | undefined
-  readonly deadlineMs: number
-}
+export type Together = (calls: readonly Call[], timeoutMs: number) => Promise<readonly Call[]>
 
 /** Calls with the same time-out. */
 interface Lane {
   readonly timeoutMs: number
-  waiting: Waiting[]
+  waiting: Call[]
   places: number
   isScheduled: boolean
 }
@@ -65,7 +63,7 @@ export class Gathering {
       lane.waiting.push({ line, isOfAttempt, resolve, reject, alone, signal, deadlineMs }),
     )
     this.#schedule(lane)
-    return (signal === undefined ? answer : untilAborted(answer, signal)) as Promise<Answer>
+    return untilAborted(answer, signal) as Promise<Answer>
   }
 
   #laneOf(timeoutMs: number): Lane {
@@ -118,7 +116,7 @@ export class Gathering {
 }
 
 /** Takes the oldest calls that fit into one request. */
-function takeCalls(waiting: Waiting[]): readonly Waiting[] {
+function takeCalls(waiting: Call[]): readonly Call[] {
   let length = 0
   const end = waiting.findIndex(({ line }, at) => {
     length += line.length
@@ -127,14 +125,6 @@ function takeCalls(waiting: Waiting[]): readonly Waiting[] {
   return waiting.splice(0, end === -1 ? waiting.length : end).filter(({ signal }) => !signal?.aborted)
 }
 
-function leftMs({ deadlineMs }: Waiting): number {
+export function leftMs({ deadlineMs }: Call): number {
   return Math.ceil(deadlineMs - nowMs())
-}
-
-function untilAborted(answer: Promise<unknown>, signal: AbortSignal): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    const abort = () => reject(signal.reason)
-    signal.addEventListener('abort', abort, { once: true })
-    answer.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort))
-  })
 }

@@ -30,6 +30,37 @@ export async function within<T>(promise: Promise<T>, timeoutMs: number, signal?:
   }
 }
 
+/** Settles like the promise, or rejects with the reason of the signal, which must not have aborted yet. */
+export function untilAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (signal === undefined) return promise
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(signal.reason)
+    signal.addEventListener('abort', abort, { once: true })
+    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort))
+  })
+}
+
+/** Runs work that several calls wait for. The signal of the work aborts when the signals of all calls have. */
+export async function untilAllAborted<T>(
+  signals: readonly (AbortSignal | undefined)[],
+  work: (signal: AbortSignal | undefined) => Promise<T>,
+): Promise<T> {
+  if (signals.includes(undefined)) return await work(undefined)
+  const left = new Set(signals.filter((signal) => !signal?.aborted))
+  if (left.size <= 1) return await work([...left][0] ?? signals[0])
+  const all = new AbortController()
+  function leave(this: AbortSignal): void {
+    left.delete(this)
+    if (left.size === 0) all.abort(this.reason)
+  }
+  for (const signal of left) signal?.addEventListener('abort', leave, { once: true })
+  try {
+    return await work(all.signal)
+  } finally {
+    for (const signal of left) signal?.removeEventListener('abort', leave)
+  }
+}
+
 /** A pause that does not keep the process alive. */
 export function pause(durationMs: number): Promise<void> {
   return new Promise((resolve) => inBackgroundAfter(durationMs, resolve))

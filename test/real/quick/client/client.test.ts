@@ -110,7 +110,7 @@ test('an address that is neither HTTP, HTTPS nor a unix socket is refused', () =
 
 test('a signal ends a call that waits for a connection', async (t) => {
   const { client, sidecar } = await scene(t, () => () => {})
-  const all = Array.from({ length: 64 }, () => failure(client.barrier()))
+  const all = Array.from({ length: 64 }, (_, minIndex) => failure(client.barrier({ minIndex })))
   await until('every connection is in use', () => sidecar.requests.length === 64)
   const abort = new AbortController()
   const waiting = client.barrier({ signal: abort.signal })

@@ -28,9 +28,13 @@ test('calls of one turn share requests of at most 1,000, and each gets its own r
   assert.deepEqual([sidecar.requests.length, keysOf(sidecar).size], [3, 3])
 })
 
-test('a call with its own key, trace context or minimum index travels alone', async (t) => {
+test('a call with a minimum index travels alone', async (t) => {
   const { client, sidecar } = await scene(t, echo)
-  await Promise.all([{ key: 'k' }, { traceparent: 't' }, { minIndex: 1 }].map((options) => client.propose(1, options)))
+  await Promise.all(
+    [{ key: 'k', minIndex: 1 }, { key: 'l', minIndex: 1 }, { minIndex: 1 }].map((options) =>
+      client.propose(1, options),
+    ),
+  )
   assert.deepEqual(pathsOf(sidecar), ['/v1/commands', '/v1/commands', '/v1/commands'])
 })
 
