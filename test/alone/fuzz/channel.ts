@@ -24,6 +24,7 @@ const calls = [
   ['POST', '/v1/transactions/batch', 'application/x-ndjson', `${transaction}\n${transaction}`],
   ['POST', '/v1/commands?wait=committed', 'application/json', '{"a":1}'],
   ['POST', '/v1/commands/batch?wait=committed', 'application/x-ndjson', '1\n2'],
+  ['POST', '/v1/commands/batch?wait=committed&lines=keyed', 'application/x-ndjson', 'a\t\t1\n\t00-0-0-0\t2'],
   ['POST', '/v1/reads', 'application/json', '{"keys":["a"]}'],
   ['POST', '/v1/sessions?label=fuzz', 'application/json', ''],
   ['PUT', '/v1/kv/a', 'text/plain', 'x'.repeat(70_000)],

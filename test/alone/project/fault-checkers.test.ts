@@ -40,6 +40,7 @@ function read(span: Span, items: Record<string, readonly [value: string | null, 
 }
 
 const propose = (command: string, span: Span, output: unknown) => call(command, 'command', span, { command }, output)
+const barrier = (span: Span, index: number, request?: string) => call('b', 'barrier', span, null, { index, request })
 const applied = (count: number, index: number, command: string, more = {}) =>
   event('applied', 100 + count, { count, index, command, dueMs: null, timestampMs: 0, ...more })
 const beat = (count: number, dueMs: number, timestampMs = dueMs) =>
@@ -213,6 +214,12 @@ const cases: Record<string, readonly (readonly [title: string, objection: RegExp
     ['a job that a retry leaves out', /b-1 never/, retried, effect('b-0'), settled],
     ['a finish that is applied twice', /b-0 happened twice/, retried, effect('b-0', null, true), settled],
   ],
+  barriers: [
+    ['a barrier that misses a concurrent command', null, propose('x', [0, 3], { index: 5 }), barrier([2, 4], 4)],
+    ['a barrier at the index of an earlier command', null, propose('x', [0, 1], { index: 5 }), barrier([2, 4], 5)],
+    ['a barrier that misses an earlier command', /missed the write at index 5/, propose('x', [0, 1], { index: 5 }), barrier([2, 4], 4)],
+    ['a barrier that misses an earlier transaction', /missed the write at index 10/, first, barrier([2, 4], 9)],
+  ],
   status: [
     ['a problem that comes in time, and ends with the failures', null, ...outage, ...calls(40), look(19), look(21, 'calls-failing'), look(38)],
     ['silence about shortened timeouts', null, ...outage, ...calls(40, { timeoutMs: 300 }), look(21)],
@@ -268,6 +275,15 @@ test('a history is damaged at a lock or a key that has changed, even if another 
   const passed = judge(historyOf([...ofLocks, ...ofKeys])).filter(hasPassed)
   const names = passed.map(({ checker }) => checker.name)
   assert.deepEqual([names.includes('tokens'), names.includes('keys')], [true, true])
+})
+
+test('the claim about barriers is shown only if both barriers and keyed commands have shared a request', () => {
+  const isShown = (ofCommand: string, ofBarrier: string) => {
+    const commands = ['c', ofCommand].map((request) => propose(request, [0, 1], { index: 5, request }))
+    const history = historyOf([...commands, barrier([2, 3], 5, 'b'), barrier([2, 3], 5, ofBarrier)])
+    return judge(history).some((finding) => finding.checker.name === 'barriers' && hasPassed(finding))
+  }
+  assert.deepEqual([isShown('c', 'b'), isShown('other', 'b'), isShown('c', 'other')], [true, false, false])
 })
 
 test('every checker has a planted bug that fits the source, and faults that exist', () => {

@@ -62,6 +62,13 @@ export const hunts: readonly Hunt[] = [
     minutes: 0.2,
   },
   {
+    checker: 'barriers',
+    bug: planted('barrier joins a request in flight'),
+    receiver: 'listener',
+    only: 'application-hangs',
+    minutes: 0.3,
+  },
+  {
     checker: 'listeners',
     bug: planted('listener not told of a gap'),
     receiver: 'listener',

@@ -19,10 +19,17 @@ export interface Calls {
   }
   readonly write: Write
   readonly transaction: Write
-  /** Calls with the same `command` have the same idempotency key. `count` is the result of the application. */
+  /**
+   * Calls with the same `command` have the same idempotency key. `count` is the result of the application. `request`
+   * names the request that has answered a call with its own key or trace.
+   */
   readonly command: {
     readonly input: { readonly command: string }
-    readonly output: { readonly index: number; readonly count: number | null }
+    readonly output: { readonly index: number; readonly count: number | null; readonly request?: string | undefined }
+  }
+  readonly barrier: {
+    readonly input: null
+    readonly output: { readonly index: number; readonly request?: string | undefined }
   }
   /** The data of the job is the id of the operation. */
   readonly job: { readonly input: { readonly group: string | null }; readonly output: null }

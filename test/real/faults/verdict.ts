@@ -1,6 +1,7 @@
 // Runs all checkers on a history, and on a damaged copy of it.
 
 import { bank } from './checkers/bank.ts'
+import { barriers } from './checkers/barriers.ts'
 import type { Checker, Violation } from './checkers/checker.ts'
 import { commands } from './checkers/commands.ts'
 import { crashes } from './checkers/crashes.ts'
@@ -21,6 +22,7 @@ import type { History } from './history.ts'
 export const checkers: readonly Checker[] = [
   keys,
   commands,
+  barriers,
   listeners,
   bank,
   jobs,

@@ -4,6 +4,18 @@
 import { bug, bugs, inWholeStack, type PlantedBug } from './bug.ts'
 
 export const wholeStackBugs: readonly PlantedBug[] = [
+  {
+    ...bugs('barrier joins a request in flight', [
+      ['js/client/barriers.ts', '      this.#unsent.delete(kind)\n', ''],
+      [
+        'js/client/barriers.ts',
+        'this.#send(options, signal))',
+        'this.#send(options, signal)).finally(() => this.#unsent.delete(kind))',
+      ],
+    ]),
+    needsWholeStack: ['listener'],
+    directed: 'test/real/quick/client/calls/barriers.test.ts: a barrier never joins a request that has begun',
+  },
   // The API
   ...inWholeStack(
     ['mails'],

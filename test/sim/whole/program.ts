@@ -136,6 +136,12 @@ export class Program {
     }
   }
 
+  /** Sometimes acts three times: twice at once, and again while those two may still be in progress. */
+  overlapping(act: () => Promise<unknown>): Promise<unknown> {
+    if (!this.random.chance(0.3)) return act()
+    return Promise.all([act(), act(), this.sleep(this.random.exponential(100)).then(() => this.isStopping || act())])
+  }
+
   /** Resolves with the answer, or with an error that a fault may have caused. */
   async call<Answer>(what: string, call: () => Promise<Answer>, rules: CallRules = {}): Promise<Answer | SidecarError> {
     const { expects = [], timeoutMs = 30_000, mayFailEarly = false } = rules

@@ -110,8 +110,10 @@ export function requestBytes(random: Random, routes: readonly string[], session:
   const [method = '', route = ''] = random.pick(isLast ? routes : quickRoutes).split(' ')
   const path = route.replace('{key}', () => random.pick(keys)).replace(/\{\w+\}/g, () => random.pick(numbers))
   const query = some(random, parameters, 0.03).map(([name, value]) => `${name}=${value}`)
-  const body = bodyOf(random)
-  const type = `content-type: ${random.pick(contentTypes)}`
+  const isKeyed = route === '/v1/commands/batch' && random.chance(0.5)
+  if (isKeyed) query.push('lines=keyed')
+  const body = bodyOf(random, isKeyed)
+  const type = `content-type: ${isKeyed ? 'application/x-ndjson' : random.pick(contentTypes)}`
   const fields = [...some(random, headers, 0.04), ...(isLast ? some(random, lastHeaders, 0.1) : [])]
   const line = `${random.chance(0.9) ? method : random.pick(methods)} ${path}${query.length > 0 ? '?' : ''}${query.join('&')} HTTP/1.1`
   const isChunked = random.chance(0.1)
@@ -135,9 +137,11 @@ function some(random: Random, pool: Readonly<Record<string, readonly string[]>>,
   )
 }
 
-function bodyOf(random: Random): Buffer {
+function bodyOf(random: Random, isKeyed: boolean): Buffer {
   if (random.chance(0.3)) return Buffer.alloc(0)
-  const lines = Array.from({ length: random.pick([1, 1, 1, 1, 1, 5, 50]) }, () => command(random))
+  const field = (name: string) => (isKeyed ? `${random.pick(['', ...(headers[name] ?? [])])}\t` : '')
+  const line = () => field('idempotency-key') + field('traceparent') + command(random)
+  const lines = Array.from({ length: random.pick([1, 1, 1, 1, 1, 5, 50]) }, line)
   const body = Buffer.from(lines.join('\n'))
   return random.chance(0.2) ? mutated(random, body) : body
 }

@@ -2,7 +2,8 @@
 
 import { setMaxListeners } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
-import { type Client, SidecarError } from '../../../../src/js/client/client.ts'
+import { type Client, type ProposeOptions, SidecarError } from '../../../../src/js/client/client.ts'
+import { exactJson, type Json } from '../../../../src/js/client/exact-json.ts'
 import { Random } from '../../../sim/world/random.ts'
 import { type Calls, HistoryFile, type Kind } from '../history.ts'
 import { apiPort, apiToken, type Setup } from './settings.ts'
@@ -28,6 +29,24 @@ process.on('message', (message) => {
 
 export function newId(): string {
   return `${name}.${++ids}`
+}
+
+const requestMark = Symbol('request')
+
+/** A client parses each answer once. So the marks show which calls have shared a request. */
+export const markingJson: Json = {
+  stringify: exactJson.stringify,
+  parse(text) {
+    const answer = exactJson.parse(text)
+    if (!/^\{("results":\[\{)?"index":/.test(text)) return answer
+    const mark = { [requestMark]: newId() }
+    for (const each of Object(answer).results ?? [answer]) Object.assign(each, mark)
+    return answer
+  },
+}
+
+function requestOf(answer: object): string | undefined {
+  return Object(answer)[requestMark]
 }
 
 type Send<K extends Kind> = (options: { readonly timeoutMs: number }, id: string) => Promise<Calls[K]['output']>
@@ -73,12 +92,26 @@ export function commandOf(text: string) {
   return setup.receiver === 'machine' ? { call: 'count', args: text } : text
 }
 
-export function propose(client: Client, command: string, own: { readonly key?: string; readonly timeoutMs?: number }) {
+export function barrier(client: Client, own: { readonly timeoutMs: number }) {
+  const send: Send<'barrier'> = async (options) => {
+    const answer = await client.barrier(options)
+    return { index: answer.index, request: requestOf(answer) }
+  }
+  return call('barrier', null, send, own)
+}
+
+export function propose(
+  client: Client,
+  command: string,
+  own: Pick<ProposeOptions, 'key' | 'traceparent' | 'timeoutMs'>,
+) {
   const send: Send<'command'> = async (options) => {
-    const { index, result } = await client.propose(commandOf(command), { ...options, ...own })
+    const answer = await client.propose(commandOf(command), { ...options, ...own })
+    const { index, result } = answer
+    const request = (own.key ?? own.traceparent) === undefined ? undefined : requestOf(answer)
     const count = setup.receiver === 'machine' ? Object(result).value : result
     // The application itself records which of its results were negative.
-    return { index, count: count === null ? null : Math.abs(count) }
+    return { index, count: count === null ? null : Math.abs(count), request }
   }
   return call('command', { command }, send, own)
 }

@@ -1,16 +1,18 @@
-// The clients of a machine, with the real client library: keys, transactions, commands, jobs, workflows, locks and a
-// schedule. Each lane pauses between its calls. After a message from its parent, the process only works on jobs.
+// The clients of a machine, with the real client library: keys, transactions, commands, barriers, jobs, workflows,
+// locks and a schedule. Each lane pauses between its calls. After a message from its parent, it only works on jobs.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Client, ConditionFailedError, createClient, SidecarError } from '../../../../src/js/client/client.ts'
 import type { Version } from '../history.ts'
 import {
+  barrier,
   call,
   clientOptions,
   commandOf,
   failSometimes,
   history,
   lane,
+  markingJson,
   newId,
   node,
   propose,
@@ -32,10 +34,11 @@ import {
 import { placeOrder, workWithEffects } from './workflows.ts'
 
 const { url } = clientOptions
-const raft = createClient(clientOptions)
+const raft = createClient({ ...clientOptions, json: markingJson })
 /** Its session needs pings, and they cross the faulty network. */
 const remote = createClient({ ...clientOptions, url: setup.neighbourUrl })
 const queue = raft.queue<string, null>(queues.jobs)
+const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
 const lastTokens = new Map<string, number>()
 
 /** The two orderly ends of a worker: the library stops it, or the application closes its client. */
@@ -126,6 +129,16 @@ async function sendCommand(): Promise<void> {
     const answer = await propose(raft, command, key ?? {})
     isWanted = key !== null && random.chance(answer === undefined ? 0.8 : 0.2)
   }
+}
+
+/** Two commands share a keyed batch. Barriers share a request before it, and another one after its answer. */
+async function shareRequests(): Promise<void> {
+  const own = { timeoutMs: 2000 }
+  const barriers = () => Promise.all([barrier(raft, own), barrier(raft, own)])
+  const earlier = barriers()
+  const key = newId()
+  await Promise.all([propose(raft, key, { ...own, key }), propose(raft, newId(), { ...own, traceparent })])
+  await Promise.all([earlier, barriers()])
 }
 
 async function addJob(own: { readonly timeoutMs?: number } = {}): Promise<void> {
@@ -230,7 +243,8 @@ await Promise.all([
   lane(150, useKey),
   // While the other lanes wait for a node that is cut off, this one keeps asking it.
   lane(200, () => get(`key/${random.below(3)}`, { timeoutMs: 300 })),
-  lane(300, () => inBurst(sendCommand)),
+  lane(500, () => inBurst(sendCommand)),
+  lane(1000, shareRequests),
   coordinate(),
 ])
 history.record('quiet', node, {})

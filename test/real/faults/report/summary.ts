@@ -1,5 +1,6 @@
 // The figures of a run.
 
+import { sharingOf } from '../checkers/barriers.ts'
 import { groupBy } from '../checkers/checker.ts'
 import { recoveriesOf } from '../checkers/recovery.ts'
 import { demandsOf } from '../checkers/status.ts'
@@ -28,7 +29,9 @@ export function summaryOf(history: History): string {
     ? ` Everything worked again ${(recoveryMs / 1000).toFixed(1)} s after the last fault.`
     : ''
   const calls = `${figure(operations.length)} operations, of which ${figure(failed)} failed or got no answer`
-  return `${minutes.toFixed(1)} minutes, ${faults} faults, ${terms} terms with a leader, ${calls}.${recovery} ${demandsIn(history)}`
+  const [barriers, commands] = (['barrier', 'command'] as const).map((kind) => figure(sharingOf(history, kind).length))
+  const sharing = `${barriers} barriers and ${commands} commands with a key or a trace shared a request.`
+  return `${minutes.toFixed(1)} minutes, ${faults} faults, ${terms} terms with a leader, ${calls}.${recovery} ${sharing} ${demandsIn(history)}`
 }
 
 function demandsIn(history: History): string {

@@ -10,6 +10,8 @@ const invariant = 'each acknowledged call has its effect once'
 /** The cluster remembers an idempotency key for at least a minute. */
 const repeatWithinMs = 20_000
 
+const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
+
 export interface Command {
   readonly mark: string
 }
@@ -46,17 +48,20 @@ export class Commands implements Workload {
     const options = { wait } as ProposeOptions & { wait: 'applied' }
     const commands = Array.from({ length: random.pick([1, 1, 3]) }, () => ({ mark: program.mark('c') }))
     const take = (command: Command, answer: Answer) => this.#answered(program, command, answer, wait)
-    const style = random.pick(['burst', 'burst', 'batch', 'own key'] as const)
+    const style = random.pick(['burst', 'traced', 'batch', 'own key'] as const)
     if (style === 'batch') {
       const answers = await program.call('proposeBatch', () => raft.proposeBatch(commands, options))
       for (const [at, command] of commands.entries())
         take(command, answers instanceof SidecarError ? answers : (answers[at] as Answer))
       return
     }
-    const propose = style === 'burst' ? this.#once : this.#withOwnKey
-    await Promise.all(
-      commands.map(async (command) => take(command, await propose.call(this, program, command, options))),
-    )
+    // Only calls with the same timeout share a request.
+    const timeoutMs = random.pick([100, 2000])
+    const propose = (command: Command) =>
+      style === 'own key'
+        ? this.#withOwnKey(program, command, { ...options, timeoutMs })
+        : this.#once(program, command, style === 'traced' ? { ...options, traceparent } : options)
+    await Promise.all(commands.map(async (command) => take(command, await propose(command))))
   }
 
   #once(program: Program, command: Command, options: ProposeOptions & { wait: 'applied' }): Promise<Answer> {
@@ -70,7 +75,7 @@ export class Commands implements Workload {
     options: ProposeOptions & { wait: 'applied' },
   ): Promise<Answer> {
     const startedMs = performance.now()
-    const keyed = { ...options, key: command.mark, timeoutMs: program.random.pick([100, 2000]) }
+    const keyed = { ...options, key: command.mark }
     const first = await this.#once(program, command, keyed)
     if (performance.now() - startedMs > repeatWithinMs) return first
     const second = await this.#once(program, command, { ...keyed, timeoutMs: 10_000 })

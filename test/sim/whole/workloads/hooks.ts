@@ -71,7 +71,7 @@ export class Hooks implements Workload {
       await hooks.close()
       relax()
     })
-    program.repeat('reads its state', 1500, () => this.#read(program))
+    program.repeat('reads its state', 1500, () => program.overlapping(() => this.#read(program)))
   }
 
   #snapshotHooks(program: Program, database: { state: State }): Pick<HooksOptions, 'snapshot' | 'restore'> {

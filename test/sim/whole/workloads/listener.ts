@@ -36,7 +36,7 @@ export class Listener implements Workload {
         void this.#take(program, hook, body, { request, response })
       })
     })
-    program.repeat('reads from its listener', 2000, () => this.#read(program))
+    program.repeat('reads from its listener', 2000, () => program.overlapping(() => this.#read(program)))
   }
 
   async #take(
