@@ -45,7 +45,7 @@ export async function sendBatch(
     const node = request.node ?? caller.nodes.current
     let results: readonly object[]
     try {
-      results = resultsOf(await caller.attempt(request, attemptMs, options?.signal), count)
+      results = lineResultsOf(await caller.attempt(request, attemptMs, options?.signal), count)
     } catch (error) {
       if (!(error instanceof SidecarError)) throw error
       // Forget the errors of earlier attempts. The request was invalid then too, so even an attempt whose answer was
@@ -98,7 +98,7 @@ function isFinal(error: SidecarError): boolean {
 }
 
 /** Returns the `results` of a batch's answer. Throws `malformed-answer` unless there is one for each write. */
-export function resultsOf(answer: unknown, count: number): readonly object[] {
+export function lineResultsOf(answer: unknown, count: number): readonly object[] {
   const results = (answer as { readonly results?: readonly object[] } | null)?.results
   if (results?.length === count) return results
   throw malformed(`The sidecar did not answer with one result for each of ${count} commands`, 200, true)

@@ -4,7 +4,7 @@
 
 import type { ProblemResponse } from '../../../server/api/http/problem.ts'
 import { errorOf, isFromProxy, SidecarError } from '../error.ts'
-import { asIfAlone, resultsOf } from './batch.ts'
+import { asIfAlone, lineResultsOf } from './batch.ts'
 import type { Caller } from './caller.ts'
 import { type Call, leftMs, type Together } from './gathering.ts'
 import { type ApiRequest, idempotencyKey } from './request.ts'
@@ -64,7 +64,7 @@ async function attemptTogether(
   try {
     const signals = calls.map(({ signal }) => signal)
     const answer = await untilAllAborted(signals, (signal) => caller.attempt(request, attemptMs, signal))
-    return resultsOf(answer, calls.length).map((result) => {
+    return lineResultsOf(answer, calls.length).map((result) => {
       if (!('code' in result)) return result
       const error = asIfAlone(errorOf(result as ProblemResponse, 200, true))
       caller.nodes.noteFailure(asked, error)
