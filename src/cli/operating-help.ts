@@ -111,7 +111,8 @@ changed the maximum number of voters, set it again.
 
 To undo a restore, a recovery or a reset, stop all nodes. \`reset --list\` shows on
 which machine the old files reach furthest. There, give DATA_DIR/old-TIME and
---replace. Fencing tokens keep rising.
+--replace. Fencing tokens keep rising. Queues and schedules begin paused, until
+\`resume\`. A second undo from the same directory needs a new --keep-as.
 
 This command loads the whole store, as \`verify\` does. If the store fails at an
 entry because of a bug, the command names that entry. --without then leaves it out.

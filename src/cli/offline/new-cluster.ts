@@ -14,7 +14,7 @@ import type { Printed } from '../sidecar-call.ts'
 import { watchHeap } from './heap.ts'
 import { holding, type Replacement } from './holding.ts'
 
-export interface Target extends Pick<NewCluster, 'isPaused' | 'others' | 'segmentBytes' | 'sources'> {
+export interface Target extends Pick<NewCluster, 'others' | 'queues' | 'segmentBytes' | 'sources'> {
   readonly directory: string
   readonly identity: Omit<NewCluster['identity'], 'incarnation'>
   /** Where the data directory's current files are moved. Null means that the directory must not hold a node's files. */
@@ -73,6 +73,8 @@ export function describeObjections(objections: readonly string[]): string {
   const lines = objections.map((objection) => `\n- ${objection}`)
   return `Nothing was changed, because the new cluster would not be the only one:${lines.join('')}`
 }
+
+export const beginsPaused = 'Its queues and schedules begin paused. When it runs, `raft-sidecar resume` lists them.'
 
 /** What to do after `restore` and `recover`. */
 export function nextSteps(name: string, after: EntryId): string {

@@ -2,7 +2,8 @@
 // name finds those files on every machine.
 //
 // A command runs only once with each name, because a restored node accepts writes immediately. If the operator repeated
-// an interrupted runbook, a second restore would lose those writes.
+// an interrupted runbook, a second restore would lose those writes. An undo needs no such name, because it already
+// names the old directory that it goes back to.
 
 import { exitCodes, FatalError } from '../base/errors.ts'
 import { isOldDirectoryName, replacingName } from '../storage/directory/judge-directory.ts'
@@ -39,9 +40,7 @@ export async function hasRun(disk: Disk, directory: string, named: NamedCommand)
   // An interrupted command is rolled back, so it does not count as having run.
   if (names.length === 0 || names.includes(replacingName)) return false
   const [newest = ''] = await oldDirectoriesIn(disk, directory)
-  const [note, notedName] = String(
-    (await readWhole(disk, `${directory}/${commandNoteName}`).catch(unlessMissing)) ?? '',
-  ).split('\n')
+  const [note, notedName] = await readNote(disk, directory)
   // On an empty machine, a command keeps no files under its name. Only its note shows that it has run.
   if (name > newest && name !== notedName) return false
   const example = await nextOldName(disk, directory, unixMs)
@@ -55,6 +54,32 @@ export async function hasRun(disk: Disk, directory: string, named: NamedCommand)
   // If the command was killed before its last sync, a power cut would bring its marker back, and no node would start.
   await disk.syncDirectory(directory)
   return true
+}
+
+/**
+ * Rejects with FatalError if a recovery has already gone back to the old directory `old`. A later command may have moved
+ * the files of that recovery into another old directory.
+ */
+export async function refuseRepeatedUndo(
+  disk: Disk,
+  directory: string,
+  { old, unixMs }: { readonly old: string; readonly unixMs: number },
+): Promise<void> {
+  const later = (await oldDirectoriesIn(disk, directory)).filter((name) => name > old)
+  for (const path of [directory, ...later.map((name) => `${directory}/${name}`)]) {
+    const [note] = await readNote(disk, path)
+    if (note !== noteOf({ command: 'recover', choice: old })) continue
+    // As in `hasRun`, the earlier command may have been killed before its last sync.
+    await disk.syncDirectory(directory)
+    const problem = `Cannot recover ${directory}/${old} again: this machine has already gone back to those files`
+    const advice = `To keep the writes since then, start the nodes. To lose them, add --keep-as ${await nextOldName(disk, directory, unixMs)}.`
+    throw new FatalError(exitCodes.dataError, `${problem}. Nothing was changed. ${advice}`)
+  }
+}
+
+/** Returns the lines of the file that records which command created the files in this directory. */
+async function readNote(disk: Disk, path: string): Promise<readonly string[]> {
+  return String((await readWhole(disk, `${path}/${commandNoteName}`).catch(unlessMissing)) ?? '').split('\n')
 }
 
 /** Writes a file into the new directory that records which command created it. */

@@ -20,6 +20,8 @@ export interface ClusterPlan extends Pick<StoredSnapshot, 'store' | 'application
   readonly known: EntryId
   /** Whether the snapshot holds enough for an empty application with hooks to rebuild its whole state. */
   readonly hasState: boolean
+  /** Whether the store has a queue or a schedule. Otherwise there is nothing to pause. */
+  readonly hasQueuesOrSchedules: boolean
   /** How far this machine has delivered commands to its application or listener. Only `recover` sets it. */
   readonly delivered?: RestoreOptions['delivered']
 }

@@ -8,7 +8,7 @@ import { decodeStore, encodeStore, type NextTurn } from '../store/snapshot.ts'
 import { type Kept, keepCommands } from './keeping.ts'
 import { oldLogOf } from './old-log.ts'
 import type { ClusterPlan } from './plan.ts'
-import { type ReplayOptions, replayLog } from './replay.ts'
+import { hasQueuesOrSchedules, type ReplayOptions, replayLog } from './replay.ts'
 import type { Survivor } from './survivor.ts'
 
 export interface RecoveryPlan extends ClusterPlan, Pick<Kept, 'positions'> {
@@ -61,6 +61,7 @@ export async function planRecovery(
     last,
     application,
     hasState,
+    hasQueuesOrSchedules: hasQueuesOrSchedules(replayed),
     positions,
     close: survivor.close,
     known: { index: Math.max(log.known.index, missing?.through ?? 0), term: log.known.term },

@@ -161,3 +161,7 @@ export async function* readOldLog(
     await nextTurn()
   }
 }
+
+export function hasQueuesOrSchedules({ copy: { rows } }: Replayed): boolean {
+  return rows.queues.length + rows.schedules.length > 0
+}

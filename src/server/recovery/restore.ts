@@ -10,15 +10,13 @@ import { type CheckedBackup, checkBackup, checkContents } from './check-backup.t
 import { type Kept, keepCommands } from './keeping.ts'
 import type { OldLog } from './old-log.ts'
 import { type ClusterPlan, comparePoint, type Moment, type Point } from './plan.ts'
-import { type ReplayOptions, readOldLog, replayLog } from './replay.ts'
+import { hasQueuesOrSchedules, type ReplayOptions, readOldLog, replayLog } from './replay.ts'
 import { withLaterSkips } from './replayed-skips.ts'
 
 export interface RestorePlan extends ClusterPlan, Pick<Kept, 'positions' | 'skippedPositions'> {
   readonly backup: CheckedBackup
   /** Whether a member of the old cluster had a listener. */
   readonly hasListeners: boolean
-  /** Whether the restored store has a queue or a schedule. Otherwise a restore has nothing to pause. */
-  readonly hasQueuesOrSchedules: boolean
 }
 
 export interface PlanWithLog extends RestorePlan {
@@ -116,7 +114,7 @@ export async function planWithLog(request: LogRequest, { start, log, point, end 
       known: log.known,
       last: { index, term, timestampMs, clusterTimeMs },
       hasListeners: replayed.store.listeners.members.length > 0,
-      hasQueuesOrSchedules: replayed.copy.rows.queues.length + replayed.copy.rows.schedules.length > 0,
+      hasQueuesOrSchedules: hasQueuesOrSchedules(replayed),
       commands: { kept, skipped, lost: replayed.lost },
       store: () => encodeStore(withLaterSkips(replayed, index), nextTurn),
       close: () => opened.close(),

@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import type { PlanStep } from '../../../src/cli/cluster/plan/plan.ts'
 import { failingAt, founded, refuses, succeeds } from './model/founded.ts'
 import { fatalZone } from './model/machine.ts'
+import type { Command, Site } from './model/site.ts'
 
 const restore = { verb: 'restore' } as const
 const recover = { verb: 'recover' } as const
@@ -54,6 +55,44 @@ test('an undo brings the writes back, and warns of those that the present cluste
     /Earlier writes/,
   )
   assert.deepEqual(site.world.acknowledged, acknowledged)
+})
+
+/** Runs the command, and returns whether it has told its source to begin paused. */
+async function pauses(site: Site, command: Command): Promise<boolean | undefined> {
+  let isUndo: boolean | undefined
+  site.mistake = {
+    plans(plan) {
+      for (const { action } of plan.stages.flat())
+        if (action.type === 'begin' && action.source.kind === 'recover') isUndo = action.source.isUndo
+      return plan
+    },
+  }
+  await succeeds(site, command)
+  return isUndo
+}
+
+test('an undo begins paused, also from current files that the restore has not reached', async () => {
+  const site = await founded()
+  await succeeds(site, restore)
+  assert.equal(await pauses(site, { ...recover, from: `n2/${site.machine('n2').old[0]?.name}` }), true)
+  site.giveUp('n3')
+  await succeeds(site, { ...restore, gone: ['n3'] })
+  site.machine('n3').reboot()
+  assert.equal(await pauses(site, { ...recover, from: 'n3' }), true)
+})
+
+test('a recovery of the present cluster pauses nothing, even if an interruption has set its source aside', async () => {
+  const site = await founded(5)
+  const gone = ['n1', 'n4', 'n5']
+  site.world.laggard = site.machine('n2')
+  site.world.write()
+  for (const id of gone) site.giveUp(id)
+  await site.run({ ...recover, from: 'n2', gone }, failingAt('begin'))
+  assert.equal(site.machine('n3').data, null, 'only an old directory has the longest log')
+  assert.equal(await pauses(site, { ...recover, gone }), false)
+  const named = await founded()
+  for (const id of ['n2', 'n3']) named.giveUp(id)
+  assert.equal(await pauses(named, { ...recover, from: 'n1', gone: ['n2', 'n3'] }), false)
 })
 
 test('a recovery continues the longest log, and a gone machine may return with its old data', async () => {

@@ -158,7 +158,7 @@ export class Operator {
         oldName: null,
         // As with --replace, the command sees the machine's current files.
         sources: beginning.above ? [machine.directory] : [],
-        isPaused: false,
+        queues: 'keep',
         unixMs: todayMs + this.#world.nowMs,
         random: this.#random.between(0, 1),
       })

@@ -2,8 +2,13 @@
 
 import { basename } from 'node:path'
 import { chooseRestore } from '../../../src/server/recovery/choice.ts'
-import { hasRun, saveCommandNote } from '../../../src/server/recovery/named-command.ts'
-import { beginCluster } from '../../../src/server/recovery/new-cluster.ts'
+import {
+  hasRun,
+  type NamedCommand,
+  refuseRepeatedUndo,
+  saveCommandNote,
+} from '../../../src/server/recovery/named-command.ts'
+import { beginCluster, type NewCluster } from '../../../src/server/recovery/new-cluster.ts'
 import { isUnused, nextOldName, oldDirectoriesIn } from '../../../src/server/recovery/old-directories.ts'
 import type { ClusterPlan, Point } from '../../../src/server/recovery/plan.ts'
 import { planRecovery } from '../../../src/server/recovery/recover.ts'
@@ -29,7 +34,7 @@ export interface Place {
   readonly isPaused?: boolean
 }
 
-/** `--keep-as` of a restore. */
+/** `--keep-as` of a restore or an undo. */
 export interface KeepAs {
   readonly name: string
   /** The plan of the last run that has made one. A repeated command prints none. */
@@ -42,10 +47,13 @@ const replaying = { digest: digestOf, nextTurn, onProgress: () => {} }
 
 /** `old` names an old directory, from which the recovery undoes a command. */
 export async function recover(place: Place, without: readonly number[], old?: string): Promise<void> {
-  await begin(place, async () => {
-    const survivor = await openSurvivor(place.disk, sourceOf(place, old))
+  const { disk, directory, keepAs, unixMs } = place
+  async function makePlan() {
+    if (old !== undefined && !keepAs) await refuseRepeatedUndo(disk, directory, { old, unixMs })
+    const survivor = await openSurvivor(disk, sourceOf(place, old))
     return planRecovery({ ...survivor, isUndone: survivor.isUndone || old !== undefined }, { ...replaying, without })
-  })
+  }
+  await begin(place, makePlan, { command: 'recover', choice: old, queues: old === undefined ? 'keep' : 'pause' })
 }
 
 function sourceOf({ directory }: Place, old: string | undefined): string {
@@ -137,16 +145,24 @@ async function hold(place: Place) {
   return { held, oldName: place.keepAs?.name ?? (await newName(place)) }
 }
 
-async function begin<P extends ClusterPlan>(place: Place, makePlan: () => Promise<P>): Promise<P> {
-  const { disk, directory, name, peerAddress, incarnation, unixMs, keepAs, isPaused = false } = place
+type Way = Pick<NamedCommand, 'command' | 'choice'> & Pick<NewCluster, 'queues'>
+
+async function begin<P extends ClusterPlan>(
+  place: Place,
+  makePlan: () => Promise<P>,
+  { queues, ...way }: Way = { command: 'restore', queues: place.isPaused ? 'pause' : 'resume' },
+): Promise<P> {
+  const { disk, directory, name, peerAddress, incarnation, unixMs, keepAs } = place
   const holding = await hold(place)
-  const named = { command: 'restore', name: holding.oldName, unixMs } as const
+  const named = { ...way, name: holding.oldName, unixMs }
   if (keepAs && (await hasRun(disk, directory, named))) return keepAs.plan as P
   const plan = await makePlan()
   if (keepAs) keepAs.plan = plan
-  const onWritten = async (path: string) => keepAs && (await saveCommandNote(disk, path, named))
+  const onWritten = async (path: string) => {
+    if (keepAs || way.choice) await saveCommandNote(disk, path, named)
+  }
   const identity = { cluster: clusterName, name, peerAddress, incarnation }
-  const fixed = { segmentBytes, others: noEntry, isPaused, random: 0 }
+  const fixed = { segmentBytes, others: noEntry, queues, random: 0 }
   await beginCluster(plan, { ...holding, ...fixed, identity, unixMs, onWritten })
   await plan.close()
   return plan

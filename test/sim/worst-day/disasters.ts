@@ -7,10 +7,20 @@ import type { Entry } from '../../../src/server/raft/entry.ts'
 import { encodeStoreCommand } from '../../../src/server/store/command.ts'
 import type { Store } from '../../../src/server/store/store.ts'
 import type { Cluster } from '../clusters/truth.ts'
-import { lastIndexOf, lastUsed, type Place, type Point, recover, restore, restoreUntil } from './commands.ts'
+import {
+  type KeepAs,
+  lastIndexOf,
+  lastUsed,
+  newName,
+  type Place,
+  type Point,
+  recover,
+  restore,
+  restoreUntil,
+} from './commands.ts'
 import { type Backup, type Day, type Host, timeoutMs } from './day.ts'
 import { Era, fatalKey, isFatal, poison, type Row } from './era.ts'
-import { copyBackups, operate, operateOnce, operateRestore, reset } from './operator.ts'
+import { copyBackups, operate, operateOnce, operateRestore, operateUndo, reset } from './operator.ts'
 import { hasFirstSnapshot, settle } from './settle.ts'
 import type { Restored } from './total-loss.ts'
 import { erasure, resultsOf, type Traffic } from './traffic.ts'
@@ -44,6 +54,8 @@ interface Left {
   /** The old directory in which `first` keeps that cluster's files. */
   readonly old: string
   readonly rows: ReadonlyMap<Host, readonly Row[]>
+  /** Whether an undo has already returned to it. */
+  readonly isUsed?: true
 }
 
 /** Its first change is made before the store throws. */
@@ -105,7 +117,7 @@ export class Disasters {
   }
 
   /** `old` names an old directory of the first machine. Without it, the current files are recovered. */
-  recover(ending: Ending, old?: string): Expected {
+  recover(ending: Ending, old?: string, keepAs?: KeepAs): Expected {
     const day = this.#day
     const { era, first } = day
     const { branches } = (first.cluster as Cluster).disks
@@ -125,12 +137,15 @@ export class Disasters {
     const fatal = operateOnce(day, first, readLog)
     const isFirstErased = (era.isErasing || ending.hasErased) && !hasFirstSnapshot(era, first, old)
     day.tell(`recover ${first.name}${fatal.length > 0 ? ' --without' : ''}`)
-    for (const index of fatal) this.#mustRefuse([], `--without ${index}`, old)
+    const attempt = (without: readonly number[]) => (place: Place) =>
+      recover({ ...place, ...(keepAs && { keepAs }) }, without, old)
+    for (const index of fatal) this.#mustRefuse(attempt([]), `--without ${index}`)
     if (day.random.chance(0.2)) {
       const { index } = day.random.pick(entries.filter((entry) => !isFatal(entry)))
-      this.#mustRefuse([...fatal, index], `${index}`, old)
+      this.#mustRefuse(attempt([...fatal, index]), `${index}`)
     }
-    operate(day, first, async (place) => recover(place, await readLog(place), old))
+    if (old === undefined) operate(day, first, async (place) => recover(place, await readLog(place)))
+    else operateUndo(day, attempt(fatal))
     const { store, commands } = day.result(era.after(entries))
     const next = new Era(
       commands.map((each) => (each.index > ending.sureIndex ? { ...each, isUnsure: true } : each)),
@@ -202,10 +217,11 @@ export class Disasters {
       if (!day.receiver.hasPosition) day.world.excuse('listener ahead')
       if (!day.receiver.hasPosition || day.random.chance(0.5)) app.load(earlier)
     }
-    const expected = this.recover(ending, old)
+    const keepAs = left.isUsed && { name: operateOnce(day, first, newName), plan: null }
+    const expected = this.recover(ending, old, keepAs)
     first.app.mayMissBefore = Number.POSITIVE_INFINITY
     // A recovery leaves its old directory as it was, so the operator can return to it again.
-    this.#left &&= left
+    this.#left &&= { ...left, isUsed: true }
     return expected
   }
 
@@ -246,19 +262,19 @@ export class Disasters {
     for (const host of hosts) host.wholeFrom = 0
   }
 
-  #mustRefuse(without: readonly number[], words: string, old: string | undefined): void {
+  #mustRefuse(command: (place: Place) => Promise<void>, words: string): void {
     const day = this.#day
     const files = () => [...day.first.disk.files.keys()].sort().join()
     const before = files()
     let answer = 'It has accepted that'
     try {
-      operateOnce(day, day.first, (place) => recover(place, without, old))
+      operateOnce(day, day.first, command)
     } catch (error) {
       if (!(error instanceof FatalError)) throw error
       answer = messageOf(error)
     }
     if (!answer.includes(words) || files() !== before)
-      day.fail('recover leaves out exactly the entries that throw', `With --without [${without}]: ${answer}`)
+      day.fail('recover leaves out exactly the entries that throw', `Expected "${words}": ${answer}`)
   }
 
   /** The cluster acknowledges commands that some applications do not get. */

@@ -1,6 +1,7 @@
 // Runs the commands of the way back on a stopped machine. A crash or a power cut may hit any step, and the operator
 // then repeats the command. A command that has ended may be repeated too, because its answer can be lost.
 
+import { messageOf } from '../../../src/server/base/errors.ts'
 import { createDurably, readWhole } from '../../../src/server/storage/disk/disk.ts'
 import { readSnapshotHead } from '../../../src/server/storage/snapshots/stored-snapshot.ts'
 import type { Owner } from '../world/world.ts'
@@ -35,13 +36,28 @@ export function operateRestore<T>(day: Day, restore: (place: Place) => Promise<T
   if (random.chance(0.6)) return operate(day, first, command)
   const keepAs: KeepAs = { name: operateOnce(day, first, newName), plan: null }
   const named = (place: Place) => command({ ...place, keepAs })
-  const result = operate(day, first, named)
+  return operateRepeatable(day, named)
+}
+
+/** Undoes a command on the first machine. The refusal of a repeat tells the operator that the undo has run. */
+export function operateUndo(day: Day, undo: (place: Place) => Promise<void>): void {
+  operateRepeatable(day, (place) =>
+    undo(place).catch((error: unknown) => {
+      if (!messageOf(error).includes('has already gone back')) throw error
+    }),
+  )
+}
+
+/** The operator may run this command once more when the new cluster has taken writes. */
+function operateRepeatable<T>(day: Day, command: (place: Place) => Promise<T>): T {
+  const { first } = day
+  const result = operate(day, first, command)
   const files = () => [...first.disk.files.keys()].sort().join()
   day.repeatRestore = () => {
     day.tell('the same restore again')
     first.crash()
     const before = files()
-    operateOnce(day, first, named)
+    operateOnce(day, first, command)
     if (files() !== before) day.fail('a repeated restore changes nothing', `${before} has become ${files()}`)
   }
   return result

@@ -96,7 +96,7 @@ export function beginNewCluster(
         : await replacing(directory, { ...options, command: 'recover' }, (replacement) =>
             recoverTo(
               { source: join(directory, source.old ?? ''), target: directory, replacement },
-              { ...options, without: source.without, acceptLoss: true, settings: async () => config },
+              { ...source, ...options, acceptLoss: true, settings: async () => config },
             ),
           )
     // The text of `restore` and `recover` offers --force, which this command does not have.

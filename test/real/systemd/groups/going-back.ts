@@ -65,9 +65,10 @@ export async function checkRestores(world: World): Promise<void> {
     const from = await newestCopyOf(world, original)
     assert.doesNotMatch(from, /^n1/)
     assert.ok((await world.cluster('status')).includes(`--from ${from}`), 'status prints the command')
-    await withoutApplications(world, () => world.paste(commandsOf('Undo a restore').replace(/n1\/old-\w+/, from)))
+    const undo = commandsOf('Undo a restore').replace(/n1\/old-\w+/, from)
+    const printed = await withoutApplications(world, () => world.paste(undo))
     await checkUndone(world, mistake)
-    await checkNothingIsPaused(world)
+    await resumeQueues(world, printed)
   })
 }
 

@@ -88,10 +88,11 @@ export async function checkUndone(world: World, { from, to }: Mistake): Promise<
 }
 
 /** As the manual says for an undo. */
-export async function withoutApplications(world: World, undo: () => Promise<unknown>): Promise<void> {
+export async function withoutApplications<T>(world: World, undo: () => Promise<T>): Promise<T> {
   await world.each('systemctl stop application@orders')
-  await undo()
+  const result = await undo()
   await world.each('rm -r /var/lib/private/orders/* && systemctl start application@orders')
+  return result
 }
 
 /** The id of the cluster that all machines hold. */

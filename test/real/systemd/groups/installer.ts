@@ -173,6 +173,10 @@ export async function checkInstallerGoesBack(world: World): Promise<void> {
     await withoutApplications(world, () => followSteps(world, source, steps))
     await checkUndone(world, mistake)
     assert.ok((await fencingToken()) > highest)
+    assert.match(await n1.sh('raft-sidecar resume'), /mails/)
+    await n1.sh(commandIn(section, 'resume'))
+    await assert.rejects(source.sh(undo), /has already gone back to those files/)
+    await world.settled()
   })
   await world.step('--undo rolls back an interrupted command', async () => {
     // `reset` leaves this marker when it is killed before it has moved a file.

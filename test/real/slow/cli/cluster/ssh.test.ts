@@ -248,7 +248,7 @@ it('only the secrets that a step needs travel', { skip: skip || (!processor && '
   assert.deepEqual([report.settings.ZONE, report.settings.TZ, report.secrets.files.TLS_CA], ['a', 'UTC', 'public'])
   assert.equal(report.handedToken, report.secrets.tokens[0]?.token)
   assert.match((await machines.sudoLogs(['n1'])).join(), /^n1: Cannot find out .* of no-such-user/)
-  const source = { kind: 'recover', old: null, without: [] } as const
+  const source = { kind: 'recover', old: null, without: [], isUndo: false } as const
   await machines.tryOut({ on: 'n1', source, settings: { APP_WEBHOOK_URL: 'https://app/hush-trial' } })
   const step = { on: 'n1', what: '', action: { type: 'hand-over', token: String(report.handedToken) } } as const
   await assert.rejects(machines.carryOut(step), /secret/, 'a placeholder has left')

@@ -1,7 +1,7 @@
 // `verify` says what a backup holds. After a restore, nothing runs until a person resumes it.
 
 import assert from 'node:assert/strict'
-import { rm } from 'node:fs/promises'
+import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { ClusterProcesses, type Status } from '../../../../../scripts/harness/processes.ts'
@@ -88,6 +88,63 @@ test('the status advises a retry only of jobs that have failed since the restore
   await advises(/check your own records\.$/, ['show-jobs'])
   await orders.remove('before')
   await advises(/retry orders --all/, ['show-jobs', 'retry-failed'])
+})
+
+/** A node with the queues `mails` and `held` and the schedules `beat` and `held`. A user has paused both `held`. */
+async function withQueues(t: TestContext) {
+  const cluster = await ClusterProcesses.start({ size: 1 })
+  const sidecar = cluster.get('n1')
+  const client = createClient({ url: sidecar.apiUrl })
+  t.after(() => client.close().finally(() => cluster.close()))
+  await cluster.serve()
+  for (const name of ['mails', 'held']) await client.queue(name).add(1, { id: 'old' })
+  for (const name of ['beat', 'held']) await client.schedule(name, { every: '1h', command: 'tick' })
+  await client.queue('held').configure({ paused: true })
+  await client.pauseSchedule('held')
+  return {
+    client,
+    dataDir: sidecar.dataDir,
+    async backUp(name: string): Promise<string> {
+      const path = join(cluster.directory, name)
+      assert.equal((await runAt(sidecar.apiUrl, ['snapshot', path])).exitCode, 0)
+      return path
+    },
+    /** Runs the command while the node is stopped, and returns its output. */
+    async replace(...words: string[]): Promise<string> {
+      await cluster.kill('n1')
+      const { exitCode, out, error } = await command(sidecar, ...words, '--replace')
+      assert.equal(exitCode, 0, error)
+      cluster.start('n1')
+      await cluster.serve()
+      return out
+    },
+    async paused(): Promise<readonly string[]> {
+      const queues = (await client.queues()).filter(({ settings }) => settings.paused)
+      const schedules = (await Array.fromAsync(client.schedules())).filter(({ isPaused }) => isPaused)
+      return [...queues, ...schedules].map(({ name }) => name).sort()
+    },
+  }
+}
+
+test('an undo begins paused, and a recovery from the current files does not', async (t) => {
+  const { client, dataDir, backUp, replace, paused } = await withQueues(t)
+  await replace('restore', await backUp('backup'), '--no-paused')
+  const old = (await readdir(dataDir)).find((name) => name.startsWith('old-')) as string
+  assert.doesNotMatch(await replace('recover', dataDir, '--accept-loss'), /paused|resume/)
+  assert.deepEqual(await paused(), ['held', 'held'])
+  assert.match(await replace('recover', join(dataDir, old), '--accept-loss'), /begin paused.*`raft-sidecar resume`/)
+  assert.deepEqual(await paused(), ['beat', 'held', 'held', 'mails'])
+  await client.resumeAll()
+  assert.deepEqual(await paused(), ['held', 'held'])
+})
+
+test('--no-paused ends the pause of an earlier restore, and a recovery keeps it', async (t) => {
+  const { dataDir, backUp, replace, paused } = await withQueues(t)
+  await replace('restore', await backUp('first'))
+  await replace('recover', dataDir, '--accept-loss')
+  assert.deepEqual(await paused(), ['beat', 'held', 'held', 'mails'])
+  await replace('restore', await backUp('second'), '--no-paused')
+  assert.deepEqual(await paused(), ['held', 'held'])
 })
 
 /** The recorded backups were written in the same way. */

@@ -208,6 +208,30 @@ test('a repeat with the same name keeps the new writes, and an undo keeps the fe
   )
 })
 
+test('a repeated undo keeps the new writes, also after a later command, unless it has a new name', async () => {
+  await stop()
+  const { oldDirectory } = await succeeds(n1, 'reset')
+  await succeeds(n2, 'reset')
+  const undoing = ['recover', oldDirectory, '--replace', '--accept-loss']
+  async function isRefused(): Promise<string> {
+    const names = await namesOf(n1)
+    const { exitCode, stderr } = await run(n1, ...undoing)
+    assert.deepEqual([exitCode, await namesOf(n1)], [65, names])
+    return /has already gone back.*--keep-as (old-\w+)/s.exec(stderr)?.[1] ?? assert.fail(stderr)
+  }
+  assert.equal((await succeeds(n1, ...undoing)).paused, undefined, 'there is nothing to pause')
+  await startsWith('regretted', n1)
+  await call(n1, { method: 'PUT', body: 'after the undo' })
+  await cluster.kill('n1', 'SIGTERM')
+  await isRefused()
+  await succeeds(n1, 'recover', n1.dataDir, '--replace', '--accept-loss')
+  const name = await isRefused()
+  await startsWith('after the undo', n1)
+  await cluster.kill('n1', 'SIGTERM')
+  await succeeds(n1, ...undoing, '--keep-as', name)
+  await startsWith('regretted', n1, n2)
+})
+
 test('the list names a damaged old directory and an empty one, beside the others', async () => {
   await stop()
   const { oldDirectory } = await succeeds(n2, 'reset')
