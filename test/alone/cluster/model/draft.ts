@@ -1,7 +1,9 @@
 // The cluster's file in a form that is easy to edit, and what read-file.ts would make of it.
 
+import assert from 'node:assert/strict'
 import type { Deb } from '../../../../src/cli/cluster/deb.ts'
 import { type ClusterFile, certificateSettings } from '../../../../src/cli/cluster/file.ts'
+import { maxFounders } from '../../../../src/server/config/members.ts'
 
 /** No history takes enough steps back from this release to reach the floor. */
 const firstRelease = 50
@@ -27,6 +29,7 @@ export class Draft {
 
   read(): ClusterFile {
     const { tokens, afterBackup, backupLog, certificates, wanted } = this
+    assert(wanted.length <= maxFounders, 'the program refuses a file with so many machines')
     const members = wanted.map(({ id, ssh }) => `${id}=${ssh}:4000`).sort()
     const names = certificates > 0 ? certificateSettings : []
     const contentOf = (path: string, id: string) => `${path === 'TLS_KEY' ? 'hush' : 'public'}-${id}-${certificates}`

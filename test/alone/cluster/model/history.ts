@@ -1,5 +1,6 @@
 // One random history: edits, faults and interrupted commands, after which the operator finishes the work.
 
+import { maxFounders } from '../../../../src/server/config/members.ts'
 import { Random } from '../../../sim/world/random.ts'
 import { finish } from './advice.ts'
 import { fatalZone, type Machine } from './machine.ts'
@@ -58,7 +59,7 @@ function edit(site: Site, random: Random): void {
       tokens: set({ tokens: random.pick([{}, { metrics: 'read' }, { metrics: 'operator' }] as const) }),
       certificates: set({ certificates: random.below(3) }),
       backups: set({ afterBackup: random.pick([null, '#!a']), backupLog: random.pick([null, 'never'] as const) }),
-      add: () => site.add(1 + random.below(2)),
+      add: () => site.add(Math.min(1 + random.below(2), maxFounders - draft.machines.length)),
       remove: () => Object.assign(entry, draft.wanted.length > 1 && { isRemoved: true }),
       return: () => Object.assign(draft.machines.find(({ isRemoved }) => isRemoved) ?? entry, { isRemoved: false }),
       replace: () => site.replace(entry.id),

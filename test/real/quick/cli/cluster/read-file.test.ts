@@ -64,6 +64,14 @@ describe('cluster.yaml', { skip }, () => {
       assert.deepEqual(await (await read(form)).readRest(), file)
   })
 
+  it('is refused with more than seven machines', async (t) => {
+    const read = await prepare(t)
+    const more = [4, 5, 6, 7, 8].map((n) => `  n${n}: { ssh: host${n}, address: 10.0.0.${n}:4000 }\n`).join('')
+    assert.equal((await (await read(usual + more)).readRest()).machines.length, 7)
+    const eight = await read(`${usual}${more}  n9: { ssh: host9, address: 10.0.0.9:4000 }\n`)
+    await assert.rejects(eight.readRest(), /names 8 members: give at most 7/)
+  })
+
   it('is refused in another encoding than UTF-8', async (t) => {
     const read = await prepare(t)
     await assert.rejects(read(Buffer.from(`\ufeff${usual}`, 'utf16le')), /it is UTF-16\. Save it as UTF-8/)
