@@ -57,8 +57,8 @@ export async function hasRun(disk: Disk, directory: string, named: NamedCommand)
 }
 
 /**
- * Rejects with FatalError if a recovery has already gone back to the old directory `old`. A later command may have moved
- * the files of that recovery into another old directory.
+ * Rejects with FatalError if a recovery has already gone back to the old directory `old`. A later command may have
+ * moved the files of that recovery into another old directory.
  */
 export async function refuseRepeatedUndo(
   disk: Disk,
