@@ -22,6 +22,8 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'On a frozen file system, as during `fsfreeze`, a node answers nothing, not even `/livez`. The other nodes continue without it.',
     'A node exits when its disk fails, and may need free space to start.',
     'The log can outgrow its limit while a snapshot is impossible or postponed, or while a listener lacks a command.',
+    'The members refuse a clone of a machine while the original answers. But while the original is slow, down or cut off, the cluster can mistake the clone for it. The clone lacks the writes that the original has confirmed since the image was made, so those writes could be lost.',
+    "If another program deletes or replaces a file of a running node's log, snapshots or metafile, the node puts it back within a minute, and within five seconds if it writes to that file. That does not cover a node that is killed before then, a [shortened file](problems.md#file-lost), a disk without room for the copy, a very long log, or the deletion of the whole directory.",
   ],
   Availability: [
     'A new cluster needs every node in `MEMBERS`. It may not start while two machines have the same `NODE_ID`. Jobs and locks work only after one leader has reached all of those nodes.',
@@ -33,12 +35,18 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'Members leave one at a time. If many are stopped at once, some may stop before their turn, and stay in the list of members.',
     "The leader's background work, and a node's reaction to a full disk or a changed clock, may wait for the next heartbeat.",
     'Timestamps never go back. After a write while most clocks were ahead, delays, schedules and timers wait until the true time has caught up. They also wait while most clocks are behind. `status` then reports [`time-ahead`](problems.md#time-ahead).',
+    'A leader that cannot reach a voter hands over, if another healthy voter reaches them all.',
+    'On Node.js 26, a node sets a few flags of V8 that limit its garbage. It leaves alone any that you set yourself, such as `--max-semi-space-size` in `NODE_OPTIONS`.',
+    'A request that is routed to the leader can fail if it arrives just as the application closes its port. To avoid that, run `raft-sidecar transfer` on the leader, and wait two seconds before you restart the application.',
+    'If [its application fails](../webhooks/leadership.md#when-the-leaders-application-fails), a leader hands over at most once a minute. To move leadership sooner, run `raft-sidecar transfer`.',
   ],
   'Reads and writes': [
     'Even on a healthy follower, the first local read after a pause can be a heartbeat old.',
     "With two or three voters, a follower can acknowledge a write before the leader knows that it is committed. The leader's status and local reads can then lack that write. A linearizable read may wait until a follower has saved a write in progress.",
     'In such a cluster, reads can stop with the writes when no follower can save a write. That happens if the leader had noticed no fault before that write. It notices a silent follower within two heartbeats, but a full or hanging disk may show only at a write. So in an idle cluster, even disks that fail hours apart can cause this. Sessions may then lose their locks.',
     'The cluster may forget a long result before its idempotency key. A retry then gets `result-unknown`.',
+    'The TTL of a key pauses while the cluster has no leader, and each election may add up to 10 seconds.',
+    'While the cluster has no leader, a watch of keys stays silent, and reports no error.',
   ],
   Listeners: [
     "A listener can miss commands before its first delivery, while its node is not a member, and after a restore or a recovery. The same holds when its node's disk is nearly full, is damaged or goes back. A nearly full disk drops a command only when some listener has taken it, or a later one. A listener can also miss commands if its node catches up from a node with such a gap in its log.",
@@ -50,6 +58,10 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'After a recovery, a machine that joins may have other commands under the last indexes. Its node notices that only if it gets the kept commands, so let the machines join within a day. Do not copy such a database to the recovered machine.',
     'A listener that saves no timestamp can stop at one of those last indexes although its database is right, also after a later restore that has accepted its dump. `status` then names the positions that need no timestamp.',
     'After a restore or a recovery, no node notices that a listener without a saved position has commands that were lost. Empty its database, or load an earlier copy.',
+    'For a day after a restore with `--listener-at`, a new machine can join with the dump of that restore, unless a disk is nearly full or you erase data. Later it needs a newer dump.',
+    'If a listener takes probes, its node probes at its start, at a gap, and when `APP_HEALTH` passes again. Barriers wait for those answers. The node also probes after a barrier, and every second if `APP_HEALTH` is set. It repeats a failed probe after two seconds. Otherwise an idle listener gets no calls. `status --wait --delivered` needs an answer that is newer than its own start.',
+    'A node with a [stuck listener](../webhooks/listeners.md#a-stuck-listener) fails `/readyz` only if another listener works and is further ahead. If the application only refuses connections, the node stays ready, unless you set `APP_HEALTH`.',
+    "A listener is not told who proposed a command. If it needs the user's id, put that id into the command.",
   ],
   Restores: [
     "A drill's files need `--until INDEX`, because a drill looks like a restore whose old machines were only cut off. `restore` refuses such a directory, and names the index. So it does after a `reset --undo` of release 0.12 or earlier, and when a damaged file hides how long an earlier cluster wrote.",
@@ -58,6 +70,9 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'After `skip --no-strict` or `--force`, `--listener-at` can refuse a dump as too old although only skipped commands follow it. "If no dump fits" in [the runbook](../operate/listener-databases.md#if-no-dump-fits) then loses nothing. A plain `skip` is strict, and avoids that if you run it on a node whose listener is stuck at the command. The exceptions are a dump at position 0, and a cluster that release 0.11 has restored to a point before the skip.',
     'Several entries can share a millisecond. If the newest log file is missing, and `restore --until` names exactly the millisecond at which the file before it ends, the restore can lack some of them. An index instead of a time avoids both errors of a millisecond.',
     "A repeated `cluster restore --backup` goes back again if the old cluster still writes on other machines, and the directory lacks the new cluster's own copies. That looks like a refresh of staging. Its plan says which writes that loses, so read it, and do not repeat with `--yes`.",
+    'A node that cannot reach a majority does not know the newest writes. It calls its backup unconfirmed, and that backup may be much older. In that case, also stop the node and copy its data directory, whose log may hold later writes.',
+    'If `cluster restore` or `cluster recover` is interrupted, a reboot before the repeat is safe for the machines that the command has reached.',
+    'After a recovery, two repaired machines with their old data would be a majority of the old cluster, and could accept writes beside the new one. So switch them on one at a time, and run `cluster apply` after each. It moves the old data into a subdirectory, and the node joins as an empty one.',
   ],
   'The status': [
     'While a machine joins a cluster that already has its maximum of voters, the other nodes may show no problem, although its instance still lacks commands.',
@@ -66,6 +81,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'A job that waits for the rate or the turn of its group does not count as late.',
     'With more than 20 members, the problems of a member without a vote take longer to show on the other nodes.',
     'The nodes compare their stores every five minutes, but only with nodes of the same release. That cannot find a bug that all nodes share.',
+    'A node sees only the calls that reach it, and does not count 4xx answers, such as 429 under overload.',
   ],
   'State machines': [
     'An answer is not compared if it was lost, or if its node was killed before the comparison.',
@@ -78,6 +94,9 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'Skipping a command is safe only if `GET /position` waits for a batch in progress.',
     'A skip does not ask a node that has left or was removed, so its instance may have applied the command.',
     'A node saves once a second how far its instance has ever applied the commands, and a skip up to there needs `--force`. If a node crashes before that save, and its instance loses its state, a skip does not know that the instance applied those last commands.',
+    'With `defineMachine`, snapshots and comparisons run in short slices between your commands, and delay them. One huge plain object or `Buffer` causes the longest pause. The instances take turns, but a command that changes a huge object during a comparison pauses them all. With `atomic: false`, commands and reads first wait for a copy of the state.',
+    'When the outbox of an atomic machine is full, a timer that adds a job waits for room, and later commands run before it.',
+    'If a changed rule has reached every instance without a new version, do not undo it. Keep it as the rule of the current version, and raise `version` for the fix.',
   ],
   'Jobs and workflows': [
     'On a nearly full store, the job that `onFailure` adds may lack the data of the failed one.',
@@ -85,10 +104,16 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'Code outside steps is stopped only by its signal, and so is a step that has begun. If the node of the worker is frozen or cut off, the signal may abort only when that node returns.',
     'After its wait, a message counts as received once the job saves a step, or its handler returns, throws or waits again. If you cancel the job before that, the message goes to `onUnread`, although the handler may have got it. If the job has no saved version yet, it counts as received if you cancel the job during its first run after the wait.',
     'A workflow starts no new work until it has repeated its saved steps. This check is weaker with goroutines and threads. It also misses a step that was interrupted before its outcome was saved, so a release that forgot to raise its version can pass that step by.',
+    'Of several failed jobs with the same [`unique` key](../jobs/unique-jobs.md), only the last to fail is retried. Delete the others, or the next retry runs their older data.',
+    'When its node restarts, a worker whose client has several addresses gives up its jobs after 6 seconds instead of 9. To avoid that, let each process run one worker for each node, with a client that has only that address.',
+    'If a step fails in `Promise.all` or `Promise.race`, your `catch` starts at once, and only its steps wait for the other branches. If they cannot, the job is [held](../workflows/steps.md#when-a-job-is-held). That does not cover a branch that throws its own error, or awaits other I/O.',
+    'A node waits up to `STOP_GRACE_MS` for its stopping workers. But it fails `/readyz` at once, so stop workers first if they connect through a load balancer that checks it.',
+    'If daylight saving time skips 2:30, a daily schedule for 2:30 runs at the end of the gap.',
   ],
   'The order of a group': [
     'A handler that [ignores its timeout](../jobs/failures.md#when-the-handler-hangs) or its cancellation holds up its group for only 10 seconds.',
     'On a [full store](../jobs/backpressure.md#when-the-store-is-full), one job that has already begun may overtake its group, to finish and free its memory. So may its child jobs.',
+    'A child job does not inherit the group of its parent, so give each child the `group`.',
   ],
   'A full store': [
     'The backlog of a [full store](../jobs/backpressure.md#when-the-store-is-full) drains only if no job grows by more than an eighth of the limit, including its child jobs.',

@@ -194,7 +194,7 @@ export const excusedOutcomes = {
   'expired key': {
     files: ['writes.ts', 'invariants/committed-log.ts'],
     what: 'A write may take effect again after its key has expired.',
-    guarantees: ['The cluster remembers a key for 24 hours.'],
+    guarantees: ['The cluster always remembers a key for a minute.', 'Usually it remembers a key for 24 hours.'],
   },
   'full store': {
     files: ['coordination/coordination.ts'],
