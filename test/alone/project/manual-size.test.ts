@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { pagesOfManual } from '../../tools/cluster/manual-examples.ts'
 
-const maxWords = 34_000
+const maxWords = 32_500
 
 /** Counts as `wc -w` does, with the code but without the blocks of output. */
 function wordsOf(page: string): number {
@@ -13,7 +13,7 @@ function wordsOf(page: string): number {
   return withoutOutput.match(/\S+/g)?.length ?? 0
 }
 
-test('the pages of the manual outside the reference have at most 34,000 words', () => {
+test('the pages of the manual outside the reference have at most 32,500 words', () => {
   const pages = pagesOfManual().filter((page) => page.startsWith('docs/') && !page.startsWith('docs/reference/'))
   assert.ok(pages.length > 0)
   const words = pages.reduce((sum, page) => sum + wordsOf(page), 0)
