@@ -1,22 +1,31 @@
 // The packages that applications install: the npm package, which also has the program, and the wheel for Python.
 
-import { cp } from 'node:fs/promises'
+import { cp, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { version } from '../../src/common/package.ts'
 import { billName, billOfMaterials } from '../build/bill-of-materials.ts'
 import { project } from '../build/compile.ts'
 import { type Destination, inScratchDirectory, normalise, PackagingError, run } from './release.ts'
 
+interface Packed {
+  readonly filename: string
+  readonly files: readonly { readonly path: string }[]
+}
+
 /** Returns the path of the file. The project must have been built, with its types. */
 export async function writeNpmPackage({ directory, timeS }: Destination): Promise<string> {
-  const [packed] = JSON.parse(await run(['npm', 'pack', '--ignore-scripts', '--dry-run', '--json'])) as [
-    { readonly filename: string; readonly files: readonly { readonly path: string }[] },
-  ]
+  // npm 10 runs the script `prepare` despite --ignore-scripts. In the foreground, its output would precede the JSON.
+  const json = await run(['npm', 'pack', '--ignore-scripts', '--foreground-scripts=false', '--dry-run', '--json'])
+  // npm 12 prints an object with one property for each package, and earlier releases print an array.
+  const [packed] = Object.values(JSON.parse(json)) as [Packed]
+  // The scripts need files that only a clone has, so `prepare` would fail in the copy.
+  const { scripts, ...manifest } = JSON.parse(await readFile(join(project, 'package.json'), 'utf8'))
   // npm keeps the modes of the files, which depend on the umask of the clone.
   await inScratchDirectory(async (copy) => {
     for (const { path } of packed.files) await cp(join(project, path), join(copy, path))
+    await writeFile(join(copy, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
     await normalise(copy, timeS)
-    await run(['npm', 'pack', '--ignore-scripts', '--pack-destination', directory], copy)
+    await run(['npm', 'pack', '--pack-destination', directory], copy)
   })
   return join(directory, packed.filename)
 }
