@@ -23,7 +23,7 @@ jobs:
           persist-credentials: false
       # The container runs as root, and the checkout belongs to another user.
       - run: git config --system --add safe.directory '*'
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
           generate-run-shell: false

@@ -1,5 +1,6 @@
 // A Cloudflare Worker that numbers orders in D1. docs/webhooks/serverless.md explains this program.
-// It needs the flag nodejs_compat, the database DB, and the variables RAFT_SIDECAR_URL, API_TOKEN and APP_SECRET.
+// It needs the flag nodejs_compat, and a compatibility date of 2026-03-17 or later.
+// It uses the database DB, and the variables RAFT_SIDECAR_URL, API_TOKEN and APP_SECRET.
 
 import { createClient, SidecarError } from 'raft-sidecar/client'
 import { createListener } from 'raft-sidecar/listener'

@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto'
 import { version } from '../../src/common/package.ts'
 import type { BundledPackage } from './bundled-packages.ts'
 
-/** Scanners look for this ending. */
+/** CycloneDX recommends this ending. Trivy, Grype and osv-scanner read the file only if they are given its path. */
 export const billName = 'raft-sidecar.cdx.json'
 
 interface Component {

@@ -107,7 +107,7 @@ function assertPastable(commands: readonly string[], samples: readonly string[])
 
 test('every command in the manual and the READMEs can be pasted', () => {
   const pages = ['README.md', 'CHANGELOG.md', ...filesIn(['docs', 'src', 'test', 'scripts', 'systemd'], /\.md$/)]
-  assertPastable(pages.flatMap(commandsInPage), ['npm ci && npm run demo', 'npm init -y && npm install git+file:'])
+  assertPastable(pages.flatMap(commandsInPage), ['npm ci && npm run demo', 'npm install --prefix . /path/to/clone'])
 })
 
 test('every example in a help text can be pasted', () => {

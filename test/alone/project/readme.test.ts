@@ -8,7 +8,7 @@ import { test } from 'node:test'
 import { releases } from '../../../scripts/release/list.ts'
 import { newestVersion, oldestVersion } from '../../../src/common/cluster-version.ts'
 import { headingsToTest, yamlOf } from '../../real/systemd/manual.ts'
-import { firstExample } from '../../tools/cluster/first-example.ts'
+import { firstExample, installingCommands } from '../../tools/cluster/first-example.ts'
 import { excerptsOf, pagesOfManual } from '../../tools/cluster/manual-examples.ts'
 
 const pages = [
@@ -105,6 +105,10 @@ test('every page of the manual that a message, a script or a unit names exists',
 test('the README has at most 700 words, and its example at most 25 lines', () => {
   assert.ok(readFileSync('README.md', 'utf8').trim().split(/\s+/).length <= 700)
   assert.ok(firstExample.program.trim().split('\n').length <= 25)
+})
+
+test('the README and the manual install the package with the same commands', () => {
+  assert.deepEqual(installingCommands('clone', 'docs/developing.md'), installingCommands('clone'))
 })
 
 test('the README, the npm package and the deb describe the product in the same words', () => {

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { before, type TestContext, test } from 'node:test'
 import { project } from '../../../scripts/build/compile.ts'
-import { firstExample, followFirstExample } from '../../tools/cluster/first-example.ts'
+import { firstExample, followFirstExample, installingCommands } from '../../tools/cluster/first-example.ts'
 import { examplesOf } from '../../tools/cluster/manual-examples.ts'
 import { Terminal } from './terminal.ts'
 
@@ -35,8 +35,10 @@ test('the first command of the README runs the demo', async (t) => {
 })
 
 test('the package installs from the clone', async (t) => {
-  const terminal = await openTerminal(t, folder)
-  await terminal.run(`npm init -y && npm install git+file://${clone}`)
+  const { build, install } = installingCommands(clone)
+  // The first command has run `npm ci` already.
+  await (await openTerminal(t, clone)).run(build.replace('npm ci && ', ''))
+  await (await openTerminal(t, folder)).run(install)
 })
 
 test('the first example receives a command, and finds a new leader after a kill', async (t) => {

@@ -1,5 +1,5 @@
-// The example of README.md does what the page says, and is fit for production as printed. The package is linked instead
-// of installed, and only the ports are replaced.
+// The application of README.md is fit for production as printed. The package is linked instead of installed, and only
+// the ports are replaced. installing.test.ts follows the README's commands.
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -16,24 +16,19 @@ import { ClusterProcesses } from '../../../../scripts/harness/processes.ts'
 import { Subprocess } from '../../../../scripts/harness/subprocess.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { readOutline } from '../../../../src/cli/cluster/read-file.ts'
-import { firstExample, followFirstExample } from '../../../tools/cluster/first-example.ts'
+import { firstExample } from '../../../tools/cluster/first-example.ts'
 import { installInto } from '../../../tools/cluster/manual-examples.ts'
-import { listens, startDev, type } from '../../../tools/cluster/terminals.ts'
+import { listens } from '../../../tools/cluster/terminals.ts'
 import { temporaryDirectory } from '../../../tools/storage/storage-kit.ts'
 
 const clusterFile = String(/^```yaml\n(.*?)^```$/ms.exec(readFileSync('README.md', 'utf8'))?.[1])
 const APP_SECRET = `whsec_${randomBytes(32).toString('base64')}`
 
-async function newProject(t: TestContext): Promise<string> {
-  const directory = await temporaryDirectory(t)
-  await installInto(directory)
-  await writeFile(join(directory, 'app.mjs'), firstExample.program)
-  return directory
-}
-
 /** The application with the variables that application@.service gives it for the APP_URL in cluster.yaml. */
 async function deployed(t: TestContext) {
-  const cwd = await newProject(t)
+  const cwd = await temporaryDirectory(t)
+  await installInto(cwd)
+  await writeFile(join(cwd, 'app.mjs'), firstExample.program)
   const [hooksPort = 0, port = 0] = await freePorts(2)
   const hooksUrl: string = load(clusterFile).settings.APP_URL.replace('8080', hooksPort)
   const application = new Subprocess('app.mjs')
@@ -45,17 +40,6 @@ async function deployed(t: TestContext) {
   }
   return { cwd, hooksUrl, url: `http://127.0.0.1:${port}`, start, stop: () => application.stop() }
 }
-
-test('a reader proposes a command, sees it on another server, and finds a new leader', async (t) => {
-  const directory = await newProject(t)
-  const terminal = startDev(firstExample.start.replace('npx ', ''), directory)
-  try {
-    const places = await terminal.places('Ctrl-C ends everything')
-    await followFirstExample((command) => type(command, directory, places))
-  } finally {
-    await terminal.stop()
-  }
-})
 
 test('the application passes check-hooks, and refuses a request without a signature', async (t) => {
   const { hooksUrl, start } = await deployed(t)

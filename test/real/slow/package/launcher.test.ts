@@ -18,8 +18,9 @@ type Variables = Readonly<Record<string, string>>
 
 const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)
 const onLinux = { skip: needsLinux('the /proc') }
-const skip = onLinux.skip || (memoryBytes < 8 * 2 ** 30 && 'needs a machine with 8 GiB of memory')
-const raised = { flags: ['--max-old-space-size=6240'], isTooSmall: false }
+// The launcher raises the heap only as far as the memory allows.
+const skip = onLinux.skip || (memoryBytes < 6.5 * 2 ** 30 && 'needs a machine with 6.5 GiB of memory')
+const raised = { flags: ['--max-old-space-size=5216'], isTooSmall: false }
 const unchanged = { flags: [], isTooSmall: false }
 
 async function unpack(t: TestContext) {
@@ -57,9 +58,9 @@ async function heapOf(t: TestContext, env: Variables, files: Variables = {}) {
 }
 
 test('a large limit raises the heap, wherever it is set', { skip }, async (t) => {
-  assert.deepEqual(await heapOf(t, { MAX_STORE_BYTES: '3GiB' }), raised)
-  assert.deepEqual(await heapOf(t, {}, { '.env': '\ufeffMAX_STORE_BYTES="3GiB"\r\n' }), raised)
-  assert.deepEqual(await heapOf(t, { SETTINGS_FILE: 'own' }, { own: 'export MAX_STORE_BYTES=3GiB\n' }), raised)
+  assert.deepEqual(await heapOf(t, { MAX_STORE_BYTES: '2560MiB' }), raised)
+  assert.deepEqual(await heapOf(t, {}, { '.env': '\ufeffMAX_STORE_BYTES="2560MiB"\r\n' }), raised)
+  assert.deepEqual(await heapOf(t, { SETTINGS_FILE: 'own' }, { own: 'export MAX_STORE_BYTES=2560MiB\n' }), raised)
 })
 
 test('the heap keeps its default without a limit, and with a small one', onLinux, async (t) => {
@@ -68,7 +69,7 @@ test('the heap keeps its default without a limit, and with a small one', onLinux
 })
 
 test('a heap that the user has set wins', onLinux, async (t) => {
-  const env = { MAX_STORE_BYTES: '3GiB', NODE_OPTIONS: '--max-old-space-size=512' }
+  const env = { MAX_STORE_BYTES: '2560MiB', NODE_OPTIONS: '--max-old-space-size=512' }
   assert.deepEqual(await heapOf(t, env), { flags: [], isTooSmall: true })
 })
 

@@ -1,11 +1,9 @@
-// Installs the package from `npm pack` into an empty folder without a network. Checks its files, and that each program
-// works there.
+// Installs the npm package into an empty folder without a network. Checks its files, and that each program works there.
 
 import assert from 'node:assert/strict'
 import { isAscii } from 'node:buffer'
 import { execFile, spawn } from 'node:child_process'
-import { existsSync } from 'node:fs'
-import { cp, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
+import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
@@ -18,6 +16,7 @@ import { appSecret } from '../../../../scripts/harness/app-secret.ts'
 import { freePorts } from '../../../../scripts/harness/ports.ts'
 import { ClusterProcesses } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
+import { writeNpmPackage } from '../../../../scripts/package/clients.ts'
 import { version } from '../../../../src/common/package.ts'
 import { ExampleApp } from '../../../tools/apps/example-app.ts'
 import { examplesOf } from '../../../tools/cluster/manual-examples.ts'
@@ -27,19 +26,15 @@ const run = promisify(execFile)
 const compiler = join(project, 'node_modules/typescript/bin/tsc')
 
 let directory = ''
-let files: readonly { readonly path: string }[] = []
+let files: readonly string[] = []
 
 before(async () => {
   directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-package-'))
   await buildTypes()
-  // The scripts of the package would rebuild dist/ while other tests run the programs in it.
-  const pack = ['pack', '--ignore-scripts', '--json', '--pack-destination', directory]
-  const { stdout } = await run('npm', pack, { cwd: project })
-  const [packed] = JSON.parse(stdout) as { readonly filename: string; readonly files: typeof files }[]
-  assert(packed !== undefined)
-  files = packed.files
+  const file = await writeNpmPackage({ directory, timeS: 0 })
+  files = (await run('tar', ['-tf', file])).stdout.match(/(?<=^package\/).+/gm) ?? []
   await writeFile(join(directory, 'package.json'), '{}')
-  const install = ['install', '--offline', '--cache', join(directory, 'cache'), `./${packed.filename}`]
+  const install = ['install', '--offline', '--cache', join(directory, 'cache'), file]
   await run('npm', install, { cwd: directory })
 })
 
@@ -81,7 +76,7 @@ test('the bill of materials has every package that the code of the program or of
 })
 
 test('the package holds the programs, the client, licences, manuals and examples, and nothing else', () => {
-  const parts = files.map(({ path }) =>
+  const parts = files.map((path) =>
     path
       .replace(/^dist\/[a-z-]+-[A-Z0-9]{8}\.js$/, 'dist/part-of-main.js')
       .replace(/^dist\/types\/.*/, 'dist/types')
@@ -146,17 +141,8 @@ test('every link between the pages of the package leads to a file in it', async 
   assert.deepEqual(await deadLinksIn(join(directory, 'node_modules/raft-sidecar')), [])
 })
 
-test('the installation of a clone in another project builds the package, and its own installation does not', async (t) => {
-  const clone = await mkdtemp(join(tmpdir(), 'raft-sidecar-clone-'))
-  t.after(() => rm(clone, { recursive: true }))
-  for (const name of ['package.json', 'tsconfig.json', 'LICENSE', 'src', 'scripts'])
-    await cp(join(project, name), join(clone, name), { recursive: true })
-  await symlink(join(project, 'node_modules'), join(clone, 'node_modules'))
-  await run('npm', ['run', 'prepare'], { cwd: clone })
-  assert.ok(!existsSync(join(clone, 'dist')))
-  // npm prepares a clone from a git URL in the same way.
-  await run('npm', ['--prefix', clone, 'run', 'prepare'], { cwd: directory })
-  assert.deepEqual((await readdir(join(clone, 'dist/types'))).sort(), [
+test('the package has the types of the libraries, and of no other part', async () => {
+  assert.deepEqual((await readdir(join(directory, 'node_modules/raft-sidecar/dist/types'))).sort(), [
     'api',
     'base',
     'bullmq',
@@ -167,7 +153,6 @@ test('the installation of a clone in another project builds the package, and its
     'protocol',
     'testing',
   ])
-  assert.ok(existsSync(join(clone, 'dist/client.cjs')))
 })
 
 test('the client, the hooks and the machine contain no package, and load only modules of Node', async () => {

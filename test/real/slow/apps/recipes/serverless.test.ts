@@ -134,7 +134,7 @@ async function workerOf(contents: string, variables: Record<string, string> = {}
   const texts = Object.entries(variables).map(([name, value]) => [name, { type: 'text', value }])
   const config = {
     name: 'worker',
-    compatibilityDate: '2026-04-01',
+    compatibilityDate: '2026-03-17',
     compatibilityFlags: ['nodejs_compat'],
     manifest: { mainModule: 'worker.mjs', modules: { 'worker.mjs': { type: 'esm', contents: outputFiles[0]?.text } } },
     env: { DB: { type: 'd1', id: 'DB' }, ...Object.fromEntries(texts) },
