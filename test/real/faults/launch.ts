@@ -38,11 +38,15 @@ export async function launch(options: LaunchOptions): Promise<readonly Finding[]
   console.log(command)
   const name = `faults-${bug?.name.replaceAll(/\W+/g, '-')}`
   const program = bug === null ? sidecarProgram : await compileText(name, "import './src/main.ts'", bug.patches)
-  const source = 'test/real/faults/programs/application.ts'
-  const application =
-    bug === null ? compiledPath(source) : await compileText(`${name}-application`, `import './${source}'`, bug.patches)
+  const programOf = async (role: string) => {
+    const source = `test/real/faults/programs/${role}.ts`
+    return bug === null
+      ? compiledPath(source)
+      : await compileText(`${name}-${role}`, `import './${source}'`, bug.patches)
+  }
+  const [application, worker] = [await programOf('application'), await programOf('worker')]
   const directory = mkdtempSync(join(tmpdir(), 'raft-faults-'))
-  await runInside({ seed, minutes, nodes, faults, receiver, hasDisks, program, application, directory })
+  await runInside({ seed, minutes, nodes, faults, receiver, hasDisks, program, application, worker, directory })
 
   const files = filesOf(directory)
   const history = new HistoryFile(files.history).read()

@@ -16,6 +16,8 @@ export interface Order {
   readonly program: string
   /** Path of the application's program. */
   readonly application: string
+  /** Path of the worker's program. */
+  readonly worker: string
   readonly directory: string
 }
 

@@ -39,6 +39,7 @@ const cluster = await Cluster.start({
   history,
   receiver,
   application: order.application,
+  worker: order.worker,
   hasFaults: faults.length > 0,
   program: firstProgram,
   hasDisks: order.hasDisks,

@@ -8,7 +8,6 @@ import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { compiledPath } from '../../../../scripts/build/compile.ts'
 import { type Client, createClient } from '../../../../src/js/client/client.ts'
 import type { LoopDisk } from '../../../tools/storage/disk/loop-device.ts'
 import type { HistoryFile } from '../history.ts'
@@ -30,6 +29,8 @@ export interface Site {
   readonly receiver: Receiver
   /** Path of the application's program. */
   readonly application: string
+  /** Path of the worker's program. */
+  readonly worker: string
   readonly hasFaults: boolean
   readonly network: Network
   readonly history: HistoryFile
@@ -102,7 +103,7 @@ export class Machine implements Host {
     const own = (path: string) => ({ argv: [path, JSON.stringify(this.#setup())] as const, env: {} })
     this.sidecar = this.#service('sidecar', () => ({ argv: [this.program, 'run'], env: this.#sidecarSettings() }))
     this.application = this.#service('application', () => own(site.application))
-    this.worker = this.#service('worker', () => own(compiledPath('test/real/faults/programs/worker.ts')))
+    this.worker = this.#service('worker', () => own(site.worker))
   }
 
   get client(): Client {
