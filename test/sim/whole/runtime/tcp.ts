@@ -1,5 +1,6 @@
 // The listening ports and the connections of all simulated processes. A port has the same meaning on every machine.
 
+import { EventEmitter } from 'node:events'
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from 'node:http'
 import type { Random } from '../../world/random.ts'
 import type { StandIns } from '../../world/trap.ts'
@@ -10,6 +11,13 @@ import { SimSocket } from './socket.ts'
 
 interface Target {
   readonly port: number | string
+}
+
+/** A node tries a handshake when its application drops a request. No simulated port speaks TLS. */
+function failedHandshake(): EventEmitter {
+  const socket = Object.assign(new EventEmitter(), { setTimeout() {}, destroy() {} })
+  process.nextTick(() => socket.emit('error', Object.assign(new Error('The port has no TLS'), { code: 'ECONNRESET' })))
+  return socket
 }
 
 export class Tcp {
@@ -38,6 +46,7 @@ export class Tcp {
         tcp.#listen(this, Number(typeof target === 'number' ? target : target.port))
         return this
       },
+      'tls.connect': failedHandshake,
       'http.createServer': 'harmless',
       'http.request': 'harmless',
       'net.isIP': 'harmless',
