@@ -102,7 +102,7 @@ export function limitsPage(): string {
       ['[Sessions](../concepts.md#session)', number(limits.sessions)],
       ['Holders of locks and their waiters, together', number(limits.claims)],
       ['Skipped commands that are remembered', `the last ${number(maxSkips)}`],
-      ['Remembered idempotency keys', setting('MAX_IDEMPOTENCY_KEYS')],
+      ['Remembered idempotency keys', `${setting('MAX_IDEMPOTENCY_KEYS')}. That many UUIDs take 30 MiB, plus results`],
     ]),
     ...section('A node', [
       ['Sessions', number(maxSessionStreams)],

@@ -734,7 +734,7 @@ export const problemNames = [
    * Idempotency keys are kept for less than an hour instead of 24 hours, because so many arrive. A request that is
    * repeated later takes effect again. When the time falls to one minute, new keys are refused.
    *
-   * Raise `MAX_IDEMPOTENCY_KEYS` on every member. These keys need heap in addition to the store.
+   * Raise `MAX_IDEMPOTENCY_KEYS` on every member. These keys need memory in addition to the store.
    */
   'key-window-short',
   /**

@@ -3,22 +3,8 @@
 // Above it, the oldest ones are forgotten and their keys stay, so that a repeat is refused and takes no effect.
 
 import { since } from '../../common/cluster-version.ts'
-import type { EntryId } from '../raft/entry.ts'
-
-export interface KeyedCommand {
-  readonly key: string
-  readonly id: EntryId
-  readonly timestampMs: number
-  readonly clusterTimeMs: number
-  /**
-   * Shows whether a later command under the same idempotency key is the same command. For a numbered key (a client id
-   * with a request number), it is a checksum: see meaning.ts. Before `since.comparedMeanings`, a numbered key has only
-   * the command's kind here, which matches every command of that kind.
-   */
-  readonly digest: string
-  /** Result of the store. Null for a command of the application, because delivery keeps those results. */
-  readonly resultJson: string | null
-}
+import { KeyIndex } from './key-index.ts'
+import { type KeyedCommand, KeyRows } from './key-rows.ts'
 
 export const keyLifetimeMs = 24 * 60 * 60 * 1000
 /** Every key is kept for at least this long, even above the limit, so that a client can repeat its request. */
@@ -29,41 +15,47 @@ export const forgottenResult = '{"forgotten":true}'
 
 /** Returns a command's memory use in units of one idempotency key: 1, plus 1 for every 256 characters of its result. */
 export function weightOf({ resultJson }: KeyedCommand): number {
-  return 1 + ((resultJson?.length ?? 0) >> 8)
+  return 1 + weightOfResult(resultJson)
+}
+
+/** A result is long if it has any weight. */
+function weightOfResult(resultJson: string | null): number {
+  return (resultJson?.length ?? 0) >> 8
 }
 
 export class IdempotencyTable {
-  readonly #byKey = new Map<string, KeyedCommand>()
-  /** The commands with an idempotency key, in log order. Commands before `#oldest` have expired. */
-  #queue: KeyedCommand[] = []
-  #oldest = 0
-  /** Where in `#queue` the search for the oldest long result begins. All earlier results are short or expired. */
+  /** The commands with an idempotency key, in log order. */
+  readonly #rows = new KeyRows()
+  readonly #byKey = new KeyIndex(this.#rows)
+  /** The position at which the search for the oldest long result begins. All earlier results are short or expired. */
   #oldestLong = 0
-  #weight = 0
+  #weightOfResults = 0
 
   /** The table's memory use in units of one idempotency key. A long result counts as several keys. */
   get weight(): number {
-    return this.#weight
+    return this.size + this.#weightOfResults
   }
 
   get size(): number {
-    return this.#queue.length - this.#oldest
+    return this.#rows.end - this.#rows.first
   }
 
   /** The oldest command whose idempotency key has not expired. Null when the table is empty. */
   get oldest(): KeyedCommand | null {
-    return this.#queue[this.#oldest] ?? null
+    return this.size === 0 ? null : this.#rows.commandAt(this.#rows.first)
   }
 
   find(key: string): KeyedCommand | null {
-    return this.#weight === 0 ? null : (this.#byKey.get(key) ?? null)
+    return this.size === 0 ? null : this.#byKey.find(key)
   }
 
   /** Remembers a command under its idempotency key. Commands must be added in log order. */
   add(command: KeyedCommand): void {
-    this.#byKey.set(command.key, command)
-    this.#queue.push(command)
-    this.#weight += weightOf(command)
+    const weight = weightOfResult(command.resultJson)
+    if (weight === 0) this.#rows.push(command, null)
+    else this.#rows.push({ ...command, resultJson: forgottenResult }, command.resultJson)
+    this.#byKey.addNewest(command.key)
+    this.#weightOfResults += weight
   }
 
   /**
@@ -71,52 +63,66 @@ export class IdempotencyTable {
    * key. Undefined while the table is below its limits.
    */
   blockingSinceMs(maxKeys: number, version: number): number | undefined {
-    if (version < since.forgottenResults) return this.#weight < maxKeys ? undefined : this.oldest?.clusterTimeMs
-    if (this.#weight - this.size >= maxKeys) return this.#findOldestLongResult()?.clusterTimeMs
-    return this.size < maxKeys ? undefined : this.oldest?.clusterTimeMs
+    const rows = this.#rows
+    const isResultBlocking = version >= since.forgottenResults && this.#weightOfResults >= maxKeys
+    if (!isResultBlocking && this.#countAt(version) < maxKeys) return undefined
+    const position = isResultBlocking ? this.#findOldestLongResult() : rows.first
+    return position < rows.end ? rows.clusterTimeAt(position) : undefined
   }
 
   /** Drops the idempotency keys that are too old, and the oldest keys and long results above the limit `maxKeys`. */
   expire(clusterTimeMs: number, maxKeys: number, version: number): void {
     if (version >= since.forgottenResults) this.#forgetLongResults(clusterTimeMs, maxKeys)
-    for (let oldest = this.oldest; oldest !== null; oldest = this.oldest) {
-      const ageMs = clusterTimeMs - oldest.clusterTimeMs
-      const count = version >= since.forgottenResults ? this.size : this.#weight
+    const rows = this.#rows
+    while (this.size > 0) {
+      const ageMs = clusterTimeMs - rows.clusterTimeAt(rows.first)
+      const count = this.#countAt(version)
       const isExpired = ageMs >= keyLifetimeMs || (count > maxKeys && ageMs >= minKeyLifetimeMs)
       if (!isExpired) break
-      this.#oldest++
-      this.#weight -= weightOf(oldest)
-      if (this.#byKey.get(oldest.key) === oldest) this.#byKey.delete(oldest.key)
+      this.#forgetResultIfLong(rows.first)
+      this.#byKey.removeOldest()
+      rows.dropOldest()
     }
-    // Copies the queue only when more than half of it has expired, so that the average cost per key is constant.
-    if (this.#oldest > 1024 && this.#oldest * 2 > this.#queue.length) {
-      this.#queue = this.#queue.slice(this.#oldest)
-      this.#oldestLong = Math.max(this.#oldestLong - this.#oldest, 0)
-      this.#oldest = 0
-    }
+  }
+
+  /** Returns the log indexes of all commands that have not expired. */
+  indexes(): Set<number> {
+    const indexes = new Set<number>()
+    for (let at = this.#rows.first; at < this.#rows.end; at++) indexes.add(this.#rows.indexAt(at))
+    return indexes
+  }
+
+  /** Returns all commands that have not expired, in log order. Later changes do not affect them. */
+  all(): Iterable<KeyedCommand> {
+    return this.#rows.copy()
+  }
+
+  /** Returns what counts against the limit of keys at this cluster version. */
+  #countAt(version: number): number {
+    return version >= since.forgottenResults ? this.size : this.weight
   }
 
   /** Drops the oldest long results, but not their keys, until the rest fit `maxWeight` or are too recent to drop. */
   #forgetLongResults(clusterTimeMs: number, maxWeight: number): void {
-    while (this.#weight - this.size > maxWeight) {
-      const long = this.#findOldestLongResult() as KeyedCommand
-      if (clusterTimeMs - long.clusterTimeMs < minKeyLifetimeMs) return
-      const short = { ...long, resultJson: forgottenResult }
-      this.#queue[this.#oldestLong] = short
-      if (this.#byKey.get(long.key) === long) this.#byKey.set(long.key, short)
-      this.#weight -= weightOf(long) - 1
+    while (this.#weightOfResults > maxWeight) {
+      const position = this.#findOldestLongResult()
+      if (clusterTimeMs - this.#rows.clusterTimeAt(position) < minKeyLifetimeMs) return
+      this.#forgetResultIfLong(position)
     }
   }
 
-  #findOldestLongResult(): KeyedCommand | undefined {
-    this.#oldestLong = Math.max(this.#oldestLong, this.#oldest)
-    while (this.#oldestLong < this.#queue.length && weightOf(this.#queue[this.#oldestLong] as KeyedCommand) === 1)
-      this.#oldestLong++
-    return this.#queue[this.#oldestLong]
+  #forgetResultIfLong(position: number): void {
+    const resultJson = this.#rows.longResultAt(position)
+    if (resultJson === null) return
+    this.#rows.forgetLongResult(position)
+    this.#weightOfResults -= weightOfResult(resultJson)
   }
 
-  /** All commands that have not expired, in log order. */
-  all(): readonly KeyedCommand[] {
-    return this.#queue.slice(this.#oldest)
+  /** Returns the position of the oldest long result, or the end of the rows if there is none. */
+  #findOldestLongResult(): number {
+    const rows = this.#rows
+    this.#oldestLong = Math.max(this.#oldestLong, rows.first)
+    while (this.#oldestLong < rows.end && rows.longResultAt(this.#oldestLong) === null) this.#oldestLong++
+    return this.#oldestLong
   }
 }

@@ -7,7 +7,8 @@
 // few requests, however many it sends. A late copy of an older request is refused. A record is kept for as long as an
 // ordinary key, counted from its last request.
 
-import { type KeyedCommand, keyLifetimeMs, minKeyLifetimeMs, weightOf } from './idempotency-table.ts'
+import { keyLifetimeMs, minKeyLifetimeMs, weightOf } from './idempotency-table.ts'
+import type { KeyedCommand } from './key-rows.ts'
 
 interface RequestKey {
   /** The idempotency key without the `/line` suffix of a batch. */

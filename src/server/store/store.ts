@@ -16,9 +16,10 @@ import { limits } from './commands/limits.ts'
 import { needsJobTransactions, needsMessages, type TableCommand, versionOf } from './commands/table-command.ts'
 import type { Now } from './entry-context.ts'
 import { erase } from './erasure.ts'
-import { type IdempotencyTable, type KeyedCommand, minKeyLifetimeMs } from './idempotency-table.ts'
+import { type IdempotencyTable, minKeyLifetimeMs } from './idempotency-table.ts'
 import type { Queues } from './jobs/queues.ts'
 import { withTrace } from './jobs/traces.ts'
+import type { KeyedCommand } from './key-rows.ts'
 import type { StoredValue } from './key-values.ts'
 import { changeListeners, type ListenerRecord, noteCommand, noteSkip } from './listeners.ts'
 import type { Locks } from './locks.ts'
@@ -289,8 +290,7 @@ export class Store implements StoreView {
 
   /** Returns the log indexes of the commands whose idempotency keys the store still has. */
   keyedIndexes(): ReadonlySet<number> {
-    const indexes = new Set<number>()
-    for (const { id } of this.idempotencyKeys.all()) indexes.add(id.index)
+    const indexes = this.idempotencyKeys.indexes()
     for (const { commands } of this.#tables.numberedKeys.all()) for (const { id } of commands) indexes.add(id.index)
     return indexes
   }

@@ -81,7 +81,7 @@ test('expired keys leave nothing in the table, even after a hundred thousand of 
   for (let i = 0; i < 100_000; i++) use(store, `k${i}`, i * minKeyLifetimeMs)
   assert.equal(store.idempotencyKeys.size, 10)
   const restored = await storeFrom(await textOf(store), store.appliedIndex)
-  assert.deepEqual(restored.idempotencyKeys.all(), store.idempotencyKeys.all())
+  assert.deepEqual([...restored.idempotencyKeys.all()], [...store.idempotencyKeys.all()])
 })
 
 test('long results push no key out: the oldest ones are forgotten after a minute, and their keys stay', async () => {

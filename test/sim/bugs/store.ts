@@ -69,6 +69,35 @@ export const storeBugs: readonly PlantedBug[] = [
     directed:
       'test/alone/store/idempotency-table.test.ts: keys above the limit expire after a minute, the oldest first',
   },
+  {
+    ...bug(
+      'keys with the same hash confused',
+      'server/store/key-index.ts',
+      'if (command.key === key) return command',
+      'return command',
+    ),
+    directed: 'test/alone/store/slow/idempotency-model.test.ts: keys with the same hash are told apart',
+  },
+  {
+    ...bug(
+      'a copy of the keys shares a buffer that is overwritten',
+      'server/store/key-rows.ts',
+      'if (newest !== undefined) newest.text = resized(newest.text, newest.text.length)',
+      '',
+    ),
+    directed:
+      'test/alone/store/slow/idempotency-model.test.ts: a copy keeps its keys and long results while the table turns over',
+  },
+  {
+    ...bug(
+      'a copy of the keys loses results that are forgotten later',
+      'server/store/key-rows.ts',
+      'block.longResults.slice()',
+      'block.longResults',
+    ),
+    directed:
+      'test/alone/store/slow/idempotency-model.test.ts: a copy keeps its keys and long results while the table turns over',
+  },
   // Skips
   {
     ...bug(

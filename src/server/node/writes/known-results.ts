@@ -2,7 +2,8 @@
 // from here, and so does one whose own answer was lost.
 
 import type { EntryId } from '../../raft/entry.ts'
-import { forgottenResult, type KeyedCommand } from '../../store/idempotency-table.ts'
+import { forgottenResult } from '../../store/idempotency-table.ts'
+import type { KeyedCommand } from '../../store/key-rows.ts'
 import type { Store, StoreResult } from '../../store/store.ts'
 import type { CommandResult } from '../contract.ts'
 import type { Contacts } from '../members/contacts.ts'

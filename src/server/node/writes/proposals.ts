@@ -5,7 +5,7 @@
 import { floorVersion } from '../../../common/cluster-version.ts'
 import type { ProposalError, ProposalErrorCode } from '../../base/errors.ts'
 import type { Entry, EntryId, Proposal } from '../../raft/entry.ts'
-import type { KeyedCommand } from '../../store/idempotency-table.ts'
+import type { KeyedCommand } from '../../store/key-rows.ts'
 import type {
   CommandResult,
   CommittedCommand,

@@ -15,8 +15,8 @@ const seed = Number(process.env.SEED ?? 1)
 const capped = [
   /^Audit\.#lines/, // maxAuditLines
   /^Changes\.#changes/, // maxChanges
-  /^IdempotencyTable\.#queue/, // 1,024 expired keys
   /^KeptResults\.#results/, // minSweptResults
+  /^KeyRows\.#blocks\[\]\.longResults/, // rowsInBlock
   /^Lags\.#marks/, // precision
   /^Quotes\.#recent/, // maxRecentBytes
   /^ResultHashes\.#chunks/, // minChunks

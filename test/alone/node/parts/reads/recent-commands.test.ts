@@ -6,7 +6,7 @@ import type { CommandSearch } from '../../../../../src/server/node/contract.ts'
 import { CommandFinder, maxSearchedEntries } from '../../../../../src/server/node/reads/recent-commands.ts'
 import type { Core } from '../../../../../src/server/node/shared/core.ts'
 import type { Entry } from '../../../../../src/server/raft/entry.ts'
-import type { KeyedCommand } from '../../../../../src/server/store/idempotency-table.ts'
+import type { KeyedCommand } from '../../../../../src/server/store/key-rows.ts'
 import { entry, type GivenFields } from '../../../../tools/entries.ts'
 import { some } from '../../some.ts'
 
