@@ -1,17 +1,23 @@
-"""Applies delivered commands in order and once each. The caller ensures that nothing else changes the state."""
+"""Applies delivered commands in order and once each. The caller ensures that nothing else changes the state.
+
+It awaits only the application's functions, so with plain functions it needs no event loop.
+"""
 
 from __future__ import annotations
 
 import base64
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Literal
+from typing import Any, Literal, TypeAlias
 
 from .._answers import Answer
 from .._values import dumps, is_version, loads
 from ._requests import Refusal
+
+Hook: TypeAlias = Callable[..., Coroutine[Any, Any, Any]]
+"""A function of the application, plain or async, as a coroutine function."""
 
 _dumps_sorted = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), sort_keys=True).encode
 
@@ -93,18 +99,19 @@ def _sorted_json_of(result: Any) -> str:
 class Delivery:
     def __init__(
         self,
-        apply: Callable[..., Any] | None,
-        apply_batch: Callable[..., Any] | None,
-        position: Callable[[], Any] | None,
+        apply: Hook | None,
+        apply_batch: Hook | None,
+        position: Hook | None,
         report: Callable[[BaseException], None],
     ) -> None:
         self._apply, self._apply_batch, self._read_position, self._report = apply, apply_batch, position, report
-        self._position = 0
+        self.last_applied = 0
+        """The position of a state in memory."""
         self._unfinished: tuple[list[int], list[str]] = ([], [])
         """The positions and results of a batch in which `apply` failed, for when the sidecar sends it again."""
 
-    def position(self) -> int:
-        position = self._position if self._read_position is None else self._read_position()
+    async def position(self) -> int:
+        position = self.last_applied if self._read_position is None else await self._read_position()
         if type(position) is not int or position < 0:
             raise TypeError(
                 f"position() returned {position!r}: return the index of the last command in the state, or 0"
@@ -112,11 +119,11 @@ class Delivery:
         return position
 
     def restored(self, position: int) -> None:
-        self._position, self._unfinished = position, ([], [])
+        self.last_applied, self._unfinished = position, ([], [])
 
-    def take(self, after: int, entries: list[Entry]) -> tuple[int, str]:
+    async def take(self, after: int, entries: list[Entry]) -> tuple[int, str]:
         """Returns the status and the body of the answer. Raises what `apply` raised."""
-        position, indexes = self.position(), [after, *(entry.index for entry in entries)]
+        position, indexes = await self.position(), [after, *(entry.index for entry in entries)]
         reached, results = ([after], []) if position == after else self._unfinished
         # An empty batch asks for the position, as after a proxy has answered 404 for that hook.
         if not entries or reached[-1:] != [position] or reached != indexes[: len(reached)]:
@@ -125,13 +132,13 @@ class Delivery:
             if self._apply is not None:
                 self._unfinished = reached, results
                 for entry in entries[len(results) :]:
-                    results.append(self._json_of(self._apply(entry.command, entry), entry))
+                    results.append(self._json_of(await self._apply(entry.command, entry), entry))
                     reached.append(entry.index)
-                    self._position = entry.index
+                    self.last_applied = entry.index
                 self._unfinished = ([], [])
             elif self._apply_batch is not None:
-                returned = self._apply_batch(entries)
-                self._position = indexes[-1]  # The function returned, so the commands are applied.
+                returned = await self._apply_batch(entries)
+                self.last_applied = indexes[-1]  # The function returned, so the commands are applied.
                 results = self._texts_of(returned, entries)
         except PoisonCommand as error:
             index = error.index or (entries[len(results)].index if self._apply or len(entries) == 1 else None)

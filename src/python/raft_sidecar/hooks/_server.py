@@ -15,20 +15,24 @@ import socketserver
 import sys
 import tempfile
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from http.server import BaseHTTPRequestHandler
 from time import monotonic
-from typing import IO, Any, Literal
+from typing import IO, Any, Literal, TypeVar
 
 from .._forks import keep_from_children, state_holders
 from .._reports import OnError, report, text_of
 from .._threads.job import refuse_awaitable
 from .._values import dumps, encoded, is_version, loads, require_version
-from ._delivery import Delivery, Entry, LeadershipChange, batch_of, leadership_of
+from ._delivery import Delivery, Entry, Hook, LeadershipChange, batch_of, leadership_of
 from ._requests import Refusal, SenderIsGone, Signatures, parts_of, read_body
 from ._snapshots import file_of
 
+T = TypeVar("T")
+
 _LINGER = 2
+_LONGEST_TURN = 0.002
+"""Seconds after which a batch lets the other tasks of the event loop run, even if `apply` never awaits."""
 _METHODS = {
     "position": ("GET",),
     "apply": ("POST",),
@@ -99,7 +103,11 @@ class _BaseHooks:
         self._is_in_memory = position is None
         self._hold_state()
 
-    def _adapted(self, function: Callable[..., Any] | None) -> Callable[..., Any] | None:
+    def _adapted(self, function: Callable[..., Any] | None) -> Hook | None:
+        raise NotImplementedError
+
+    def _run(self, work: Coroutine[Any, Any, T]) -> T:
+        """Runs work that calls the application's functions, and waits for it."""
         raise NotImplementedError
 
     def _report(self, error: BaseException) -> None:
@@ -173,20 +181,21 @@ class _BaseHooks:
         if name == "leadership" and self._leadership is not None:
             change = leadership_of(_json_in(body))
             with _turn(self._leadership_turn, request):
-                self._leadership(change)
+                self._run(self._leadership(change))
             return 204, ""
         batch = batch_of(_json_in(body)) if name == "apply" else None
         if batch is not None:
             self._refuse_later("apply a command", max((entry.version for entry in batch[1]), default=1))
         with _turn(self._state_turn, request):
             if batch is not None:
-                return self._delivery.take(*batch)
-            position = self._delivery.position()
+                return self._run(self._delivery.take(*batch))
+            # The position of a state in memory does not wait for a busy event loop.
+            position = self._delivery.last_applied if self._is_in_memory else self._run(self._delivery.position())
             if name == "digest" and self._digest is not None:
-                return 200, dumps({"position": position, "digest": _checked_digest(self._digest())})
+                return 200, dumps({"position": position, "digest": _checked_digest(self._run(self._digest()))})
             if name == "position" or self._snapshot is None:
                 return 200, dumps({"position": position, "machine": self._machine})
-            file = file_of(self._snapshot())
+            file = file_of(self._run(self._snapshot()))
             headers.update({"raft-position": position, "content-type": "application/octet-stream"})
             return 200, file
 
@@ -196,7 +205,7 @@ class _BaseHooks:
             cause = f"this application knows only version {self._version}"
             raise Refusal(503, f"Cannot {action} of version {version}: {cause}. Deploy a release that knows it.")
 
-    def _receive_state(self, request: BaseHTTPRequestHandler, restore: Callable[..., Any]) -> None:
+    def _receive_state(self, request: BaseHTTPRequestHandler, restore: Hook) -> None:
         # The signature covers only the position, because the state is a stream.
         text = request.headers.get("raft-position", "")
         self._signatures.check("restore", request.headers, text.encode())
@@ -217,7 +226,7 @@ class _BaseHooks:
                 raise Refusal(400, f"Cannot restore the snapshot: {cause}. Let no proxy change the body.")
             file.seek(0)
             with _turn(self._state_turn, request):
-                restore(file, int(text))
+                self._run(restore(file, int(text)))
                 self._delivery.restored(int(text))
 
 
@@ -236,17 +245,31 @@ class Hooks(_BaseHooks):
         """Close the application's own server first, because its requests wait for results of `apply`."""
         self._close()
 
-    def _adapted(self, function: Callable[..., Any] | None) -> Callable[..., Any] | None:
+    def _adapted(self, function: Callable[..., Any] | None) -> Hook | None:
         if inspect.iscoroutinefunction(function):
             raise TypeError("Cannot call an async function from Hooks: use AsyncHooks, or a plain function")
         if function is None:
             return None
         given = function
-        return lambda *arguments: refuse_awaitable(given(*arguments))
+
+        async def call(*arguments: Any) -> Any:
+            return refuse_awaitable(given(*arguments))
+
+        return call
+
+    def _run(self, work: Coroutine[Any, Any, T]) -> T:
+        try:
+            work.send(None)
+        except StopIteration as end:  # One that the application raises arrives as the cause of a RuntimeError.
+            result: T = end.value
+            return result
+        raise AssertionError("A plain function cannot suspend its hook")
 
 
 class AsyncHooks(_BaseHooks):
     """Calls its functions on the event loop of `listen`, and awaits what they return."""
+
+    _turn_ends = 0.0
 
     async def listen(self, port: int, host: str = "127.0.0.1") -> int:
         """Serves the hooks under any path, in the background. Returns the port."""
@@ -257,12 +280,20 @@ class AsyncHooks(_BaseHooks):
         """Close the application's own server first, because its requests wait for results of `apply`."""
         await asyncio.to_thread(self._close)
 
-    def _adapted(self, function: Callable[..., Any] | None) -> Callable[..., Any] | None:
+    def _adapted(self, function: Callable[..., Any] | None) -> Hook | None:
         async def call(*arguments: Any) -> Any:
+            # The pause comes first. After the function, a cancellation would lose the result of an applied command.
+            if monotonic() >= self._turn_ends:
+                await asyncio.sleep(0)
+                self._turn_ends = monotonic() + _LONGEST_TURN
             result = function(*arguments) if function else None
             return await result if inspect.isawaitable(result) else result
 
-        return function and (lambda *arguments: asyncio.run_coroutine_threadsafe(call(*arguments), self._loop).result())
+        return function and call
+
+    def _run(self, work: Coroutine[Any, Any, T]) -> T:
+        """A batch crosses to the event loop in one piece, because each crossing wakes two threads."""
+        return asyncio.run_coroutine_threadsafe(work, self._loop).result()
 
 
 class _Server(socketserver.ThreadingTCPServer):

@@ -1,5 +1,6 @@
 """What the hooks answer to a sidecar: versions, digests, the text of results, snapshots, and several processes."""
 
+import asyncio
 import collections
 import contextlib
 import http.client
@@ -10,12 +11,13 @@ import socket
 import socketserver
 import tempfile
 import threading
+import time
 from datetime import date
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from unittest import TestCase as Case
 
 from raft_sidecar import Sidecar
-from raft_sidecar.hooks import Hooks
+from raft_sidecar.hooks import AsyncHooks, Hooks, PoisonCommand
 
 
 class Application:
@@ -38,6 +40,83 @@ class Application:
         common = {"term": 1, "timestamp": "2030-01-01T00:00:00.000Z"}
         commands = [{"index": index, **common, **own} for index, own in enumerate(fields, 1)]
         return self.ask("POST", "apply", json.dumps({"after": 0, "commands": commands}))
+
+
+class AsyncApplication(Application):
+    def __init__(self, case, apply, **options):
+        self.loop = asyncio.new_event_loop()
+        thread = threading.Thread(target=self.loop.run_forever)
+        thread.start()
+        case.addCleanup(self.loop.close)
+        case.addCleanup(thread.join)
+        case.addCleanup(self.loop.call_soon_threadsafe, self.loop.stop)
+        hooks = AsyncHooks(apply, secret=False, on_error=lambda *_: None, **options)
+        self.port = asyncio.run_coroutine_threadsafe(hooks.listen(0), self.loop).result()
+        case.addCleanup(lambda: asyncio.run_coroutine_threadsafe(hooks.close(), self.loop).result())
+
+
+class Batches(Case):
+    def test_a_batch_continues_with_the_command_that_has_failed(self):
+        errors = {StopIteration(): 500, StopAsyncIteration(): 500, KeyError(): 500, PoisonCommand("too new"): 422}
+        cases = [(kind, *one) for kind in (Application, AsyncApplication) for one in errors.items()]
+        for kind, error, status in (*cases, (AsyncApplication, asyncio.CancelledError(), 500)):
+            calls = []
+
+            def apply(_, entry, calls=calls, error=error):
+                calls.append(entry.index)
+                if len(calls) == 2:
+                    raise error
+                return len(calls)
+
+            with self.subTest(kind=kind, error=error):
+                application = kind(self, apply)
+                self.assertEqual((application.deliver({}, {}, {})[0], application.position()), (status, 1))
+                self.assertEqual(application.deliver({}, {}, {}), (200, '{"results":[1,3,4]}'))
+                self.assertEqual(calls, [1, 2, 2, 3])
+
+    def test_async_hooks_apply_a_batch_in_one_task(self):
+        tasks = set()
+
+        async def apply(_, entry):
+            tasks.add(asyncio.current_task())
+            return await asyncio.sleep(0, entry.index)
+
+        self.assertEqual(AsyncApplication(self, apply).deliver({}, {}, {}), (200, '{"results":[1,2,3]}'))
+        self.assertEqual(len(tasks), 1)
+
+    def test_an_apply_that_never_awaits_lets_other_work_run_within_the_batch(self):
+        others = []
+
+        def apply(_, entry):
+            asyncio.get_running_loop().call_soon(others.append, entry.index)
+            time.sleep(0.005)
+            return len(others)
+
+        self.assertEqual(AsyncApplication(self, apply).deliver({}, {}, {}), (200, '{"results":[0,1,2]}'))
+
+    def test_a_batch_that_is_cancelled_between_commands_keeps_their_results(self):
+        calls = []
+
+        def apply(_, entry):
+            calls.append(entry.index)
+            if entry.index == 2:
+                asyncio.current_task().cancel()
+                time.sleep(0.005)
+            return entry.index
+
+        application = AsyncApplication(self, apply)
+        self.assertEqual((application.deliver({}, {}, {})[0], application.position()), (500, 2))
+        self.assertEqual((application.deliver({}, {}, {}), calls), ((200, '{"results":[1,2,3]}'), [1, 2, 3]))
+
+    def test_the_position_of_a_state_in_memory_does_not_wait_for_the_event_loop(self):
+        application, is_answered = AsyncApplication(self, print), threading.Event()
+        self.addCleanup(is_answered.set)
+        application.loop.call_soon_threadsafe(is_answered.wait)
+        self.assertEqual(application.position(), 0)
+
+    def test_a_plain_function_may_run_an_event_loop_of_its_own(self):
+        application = Application(self, lambda _, entry: asyncio.run(asyncio.sleep(0, entry.index)))
+        self.assertEqual(application.deliver({}, {}), (200, '{"results":[1,2]}'))
 
 
 class Machine(Case):
