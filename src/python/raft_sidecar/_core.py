@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import math
 import os
+from typing import Literal, TypeAlias
 
 from ._calls.addresses import Addresses
-from ._calls.batch import write_together
+from ._calls.batch import write_together, write_with_own_keys
 from ._calls.caller import Caller
 from ._calls.connection import Request
 from ._calls.gathering import Call, Gathering
@@ -24,10 +25,17 @@ from ._tasks import spawn, within
 
 _CLOSE_PATIENCE = 5
 
+Lines: TypeAlias = Literal["plain", "traced", "keyed"]
+"""What each proposal of a shared request has besides its command: nothing, a trace, or a key and perhaps a trace."""
+
 
 def proposal_request(path: str, wait: str, version: int | None) -> Request:
     """After a delivery to the listener of another node, the caller would not find its write in its own database."""
     return Request("POST", path, {"wait": wait, "version": version}, is_for_first=wait == "delivered")
+
+
+def barrier_request(mode: str | None, wait: str | None) -> Request:
+    return Request("GET", "/v1/barrier", {"mode": mode, "wait": wait}, is_for_first=True)
 
 
 class Core:
@@ -38,7 +46,8 @@ class Core:
         self.locks = Locks(self.session, caller)
         self.workers = Workers(self.session, self.transactions, caller)
         self.results = Results(caller)
-        self._proposals: dict[tuple[str, int | None], Gathering] = {}
+        self._proposals: dict[tuple[str, int | None, Lines], Gathering] = {}
+        self._barriers: dict[tuple[str | None, str | None], Gathering] = {}
         self.reads = {consistency: self._reads(consistency) for consistency in ("linearizable", "local")}
         self._closing: asyncio.Task[None] | None = None
 
@@ -57,17 +66,35 @@ class Core:
         await self.session.close()
         self.caller.close()
 
-    def proposals(self, wait: str, version: int | None) -> Gathering:
+    def proposals(self, wait: str, version: int | None, lines: Lines) -> Gathering:
         """A request has only one `wait` and one version."""
-        if (known := self._proposals.get((wait, version))) is not None:
+        if (known := self._proposals.get((wait, version, lines))) is not None:
             return known
 
         async def together(calls: list[Call], timeout: float) -> list[Call]:
-            return await write_together(
-                self.caller, proposal_request("/v1/commands/batch", wait, version), calls, timeout
-            )
+            request = proposal_request("/v1/commands/batch", wait, version)
+            if lines != "plain":
+                request.query["lines"] = "keyed"
+            write = write_with_own_keys if lines == "keyed" else write_together
+            return await write(self.caller, request, calls, timeout)
 
-        return self._proposals.setdefault((wait, version), Gathering(together))
+        return self._proposals.setdefault((wait, version, lines), Gathering(together, is_cancellable=True))
+
+    def barriers(self, mode: str | None, wait: str | None) -> Gathering:
+        """A shared barrier is linearizable, because it begins after all of its calls. No call joins it later."""
+        if (known := self._barriers.get((mode, wait))) is not None:
+            return known
+
+        async def together(calls: list[Call], timeout: float) -> list[Call]:
+            try:
+                answer = await self.caller.call(barrier_request(mode, wait), timeout)
+            except SidecarError as error:
+                return [call for call in calls if call.continues_after(error)]
+            for call in calls:
+                call.settle(answer)
+            return []
+
+        return self._barriers.setdefault((mode, wait), Gathering(together, is_cancellable=True))
 
     def _reads(self, consistency: str) -> Gathering:
         """The reads of keys share one request, and so one question to the quorum."""

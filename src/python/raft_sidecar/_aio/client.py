@@ -15,7 +15,8 @@ from .._calls.caller import TIMEOUT
 from .._calls.cluster_events import watch_cluster
 from .._calls.connection import Request
 from .._calls.event_stream import subscribe
-from .._core import Cores, proposal_request
+from .._calls.numbered_keys import header_of
+from .._core import Cores, barrier_request, proposal_request
 from .._errors import SidecarError, changed
 from .._forks import refuse_copied_state
 from .._jobs import signals
@@ -296,10 +297,13 @@ class AsyncSidecar:
             request.body, request.headers = body, headers
             return core.caller.write(request, left, key)
 
-        # A command with its own key or headers cannot join a batch, which has only one key and one trace context.
-        if not isinstance(body, str) or headers or key is not None or wait not in ("applied", "committed", "delivered"):
+        if not isinstance(body, str) or wait not in ("applied", "committed", "delivered"):
             return Answer(await alone("", seconds(timeout)))
-        return Answer(await core.proposals(wait, version).add(body, seconds(timeout), alone))
+        if key is None and traceparent is None:
+            return Answer(await core.proposals(wait, version, "plain").add(body, seconds(timeout), alone))
+        line = f"{'' if key is None else header_of(key)}\t{traceparent or ''}\t{body}"
+        proposals = core.proposals(wait, version, "traced" if key is None else "keyed")
+        return Answer(await proposals.add_unless_lone(line, seconds(timeout), alone))
 
     async def propose_batch(
         self,
@@ -354,8 +358,12 @@ class AsyncSidecar:
         a node of the previous release wait for its listener too.
         """
         refuse_copied_state()
-        request = Request("GET", "/v1/barrier", {"mode": mode, "wait": wait}, is_for_first=True)
-        return Answer(await self._cores().caller.call(request, timeout))
+        core = self._cores()
+
+        def alone(_line: str, left: float) -> Awaitable[Any]:
+            return core.caller.call(barrier_request(mode, wait), left)
+
+        return Answer(await core.barriers(mode, wait).add_unless_lone("", seconds(timeout), alone))
 
     async def skip(
         self, index: int, *, force: bool = False, strict: bool | None = None, timeout: Duration = TIMEOUT

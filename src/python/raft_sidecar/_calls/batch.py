@@ -5,6 +5,7 @@ It is always repeated whole and with the same key, so the sidecar recognizes the
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable
 from typing import Any
 
@@ -56,6 +57,15 @@ class Batch:
             return None if self._has_results else error
         return None
 
+    async def send_once(self, timeout: Duration) -> None:
+        """Makes one attempt, for lines that have their own idempotency keys."""
+
+        async def attempt(limit: float) -> None:
+            with contextlib.suppress(SidecarError):  # Each line has the error.
+                await self._attempt(limit, False)
+
+        await self._caller.repeat(timeout, attempt)
+
     async def _attempt(self, limit: float, may_split: bool) -> None:
         """Sends the batch once, and delivers each line's final answer. Raises if the request or a line needs a retry.
 
@@ -69,8 +79,9 @@ class Batch:
                 raise SidecarError("The sidecar did not answer for each line", "malformed-answer", "unknown", 200)
         except SidecarError as error:
             # An invalid request was invalid in earlier attempts, too. So an attempt whose answer was lost had no
-            # effect.
-            if not self._has_results and not self._was_accepted and error.code in _INVALID:
+            # effect. That does not hold for `lines`, which an older node refuses after a newer one has accepted it.
+            was_invalid = error.code in _INVALID and "lines" not in self._request.query
+            if not self._has_results and not self._was_accepted and was_invalid:
                 self.errors.clear()
             self._was_accepted |= error.status != 0 and error.outcome != "not_applied"
             for at in self._open:
@@ -101,7 +112,7 @@ class Batch:
     def _note(self, at: int, error: SidecarError) -> None:
         """Records the error of the line at position `at`, combined with the errors of its earlier attempts."""
         self.errors[at] = after_earlier(self.errors.get(at), error)
-        self._caller.keys.note_error(self._request.headers["idempotency-key"], error)
+        self._caller.keys.note_error(self._request.headers.get("idempotency-key", ""), error)
 
 
 async def write_together(caller: Caller, request: Request, calls: list[Call], timeout: float) -> list[Call]:
@@ -118,3 +129,13 @@ async def write_together(caller: Caller, request: Request, calls: list[Call], ti
         else:
             calls[at].settle(error)
     return rest
+
+
+async def write_with_own_keys(caller: Caller, request: Request, calls: list[Call], timeout: float) -> list[Call]:
+    """Like `write_together`, but each call that fails continues alone, where its key makes a retry safe.
+
+    A repeat of the whole batch could apply an answered call again, once its key has expired.
+    """
+    batch = Batch(caller, request, [call.line for call in calls], lambda at, answer: calls[at].settle(answer))
+    await batch.send_once(timeout)
+    return [calls[at] for at, error in batch.errors.items() if calls[at].continues_after(error)]

@@ -25,6 +25,7 @@ from .retries import backoff, is_away, is_from_proxy, is_of_node, is_transient
 T = TypeVar("T")
 
 TIMEOUT = 30
+SHORTEST_ATTEMPT = 0.1
 QUIET_OUTAGE = 3
 """Seconds for which an outage is not reported. An ordinary restart of the sidecar takes less time."""
 _MAX_CONNECTIONS = 256
@@ -112,7 +113,7 @@ class Caller:
             # Each round over all nodes allows longer attempts, in case the cluster is only slow.
             longest = min(self._longest_attempt * (1 + failures // len(self.addresses.all)), 10)
             try:
-                return await attempt(min(max(deadline - monotonic(), 0.1), 60 if is_slow else longest))
+                return await attempt(min(max(deadline - monotonic(), SHORTEST_ATTEMPT), 60 if is_slow else longest))
             except SidecarError as raised:
                 error = raised
             failure = after_earlier(failure, error)

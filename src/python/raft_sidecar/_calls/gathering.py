@@ -12,8 +12,10 @@ from dataclasses import dataclass, field
 from time import monotonic
 from typing import Any, TypeAlias
 
-from .._errors import SidecarError, changed
+from .._errors import SidecarError, after_earlier, changed
 from .._tasks import spawn
+from .caller import SHORTEST_ATTEMPT
+from .retries import is_transient
 
 _MAX_REQUESTS = 8
 """With fewer, a thread often waits for the round trip of another."""
@@ -32,6 +34,15 @@ class Call:
     alone: Alone
     deadline: float
     answer: asyncio.Future[Any]
+    earlier: SidecarError | None = None
+    """The error of the shared request, after which the call continues alone."""
+
+    def continues_after(self, error: SidecarError) -> bool:
+        """Whether the call has time to continue alone. Otherwise it fails. It must be safe to send it twice."""
+        self.earlier = error
+        if is_transient(error) and self.deadline - monotonic() < SHORTEST_ATTEMPT:
+            self.settle(error)
+        return not self.answer.done()
 
     def settle(self, answer: Any) -> None:
         if self.answer.done():
@@ -45,7 +56,7 @@ class Call:
 Alone: TypeAlias = Callable[[str, float], Awaitable[Any]]
 """Makes the call of this line in a request of its own, within this time."""
 Together: TypeAlias = Callable[[list[Call], float], Awaitable[list[Call]]]
-"""Settles the calls with one request. Returns those that had no effect, and must travel alone to get their answer."""
+"""Settles the calls with one request. Returns those that must travel alone to get their answer."""
 
 
 @dataclass
@@ -59,11 +70,20 @@ class _Lane:
 
 
 class Gathering:
-    def __init__(self, together: Together) -> None:
-        self._together = together
+    def __init__(self, together: Together, *, is_cancellable: bool = False) -> None:
+        """With `is_cancellable`, a request that hangs ends when all of its calls are cancelled."""
+        self._together, self._is_cancellable = together, is_cancellable
         self._loop = asyncio.get_running_loop()
         self._lanes: dict[float, _Lane] = {}
-        self._in_progress = 0
+        self._in_progress = self._callers = 0
+
+    async def add_unless_lone(self, line: str, timeout: float, alone: Alone) -> Any:
+        """Like `add`, but a call is sent at once if no other is in progress. That saves turns of the event loop."""
+        self._callers += 1
+        try:
+            return await (alone(line, timeout) if self._callers == 1 else self.add(line, timeout, alone))
+        finally:
+            self._callers -= 1
 
     def add(self, line: str, timeout: float, alone: Alone) -> Awaitable[Any]:
         if len(line) > _MAX_LENGTH:
@@ -89,7 +109,7 @@ class Gathering:
             del self._lanes[lane.timeout]
 
     async def _send(self, lane: _Lane, calls: list[Call]) -> None:
-        has_place = True
+        has_place, task = True, asyncio.current_task()
         timer: asyncio.TimerHandle
 
         def leave() -> None:
@@ -106,24 +126,39 @@ class Gathering:
             else:
                 timer = self._loop.call_later(_SLOW, leave_if_slow)
 
+        def become_slow() -> None:
+            self._end_with(calls, task)
+            leave_if_slow()
+
         self._in_progress += len(calls)
-        timer = self._loop.call_later(_SLOW, leave_if_slow)
+        timer = self._loop.call_later(_SLOW, become_slow)
         try:
             if len(calls) == 1:
                 await _send_alone(calls[0])
             elif rest := await self._together(calls, calls[0].deadline - monotonic()):
-                await asyncio.gather(*map(_send_alone, rest))
+                tasks = [spawn(_send_alone(call)) for call in rest]
+                for call, own in zip(rest, tasks, strict=True):
+                    self._end_with([call], own)
+                await asyncio.gather(*tasks, return_exceptions=True)
         except Exception as error:
             for call in calls:
                 call.settle(error)
         except asyncio.CancelledError:
-            for call in calls:
-                call.answer.cancel()
-            raise
+            # If `_end_with` has cancelled the request, its place must pass on.
+            if not all(call.answer.done() for call in calls):
+                for call in calls:
+                    call.answer.cancel()
+                raise
         finally:
             timer.cancel()
             self._in_progress -= len(calls)
         leave()
+
+    def _end_with(self, calls: list[Call], task: asyncio.Task[Any] | None) -> None:
+        """Cancels the task when no call waits for it any more, so that it holds no connection and sends no retry."""
+        if self._is_cancellable and task is not None:
+            answers = asyncio.gather(*(call.answer for call in calls), return_exceptions=True)
+            answers.add_done_callback(lambda _: task.cancel())
 
 
 def _take(waiting: deque[Call]) -> list[Call]:
@@ -140,5 +175,7 @@ async def _send_alone(call: Call) -> None:
     try:
         if not call.answer.done():
             call.settle(await call.alone(call.line, call.deadline - monotonic()))
+    except SidecarError as error:
+        call.settle(after_earlier(call.earlier, error))
     except Exception as error:
         call.settle(error)

@@ -42,7 +42,7 @@ class NumberedKeys:
         After the block, a numbered key must not be sent again.
         """
         if chosen is not None:
-            yield _header_of(chosen)
+            yield header_of(chosen)
             return
         series = self._series
         number = series.number = series.number + 1
@@ -69,7 +69,7 @@ class NumberedKeys:
             self._series = _Series()
 
 
-def _header_of(key: str) -> str:
+def header_of(key: str) -> str:
     """Validates an idempotency key that the application has chosen, and returns it as a header value."""
     if not re.fullmatch(r"[!-~]{1,255}", key):
         raise ValueError(f"Cannot use {key!r} as an idempotency key: give 1 to 255 visible ASCII characters")
