@@ -21,6 +21,8 @@ type batch struct {
 	answered func(at int, answer []byte, err *Error)
 	// givesUpWhenBusy stops the repeats after a 429 that had no effect, because the lines may fit if sent one by one.
 	givesUpWhenBusy bool
+	// isSentOnce leaves the retries to the caller.
+	isSentOnce bool
 
 	// errors maps each line that has no final answer to its error. The error's Outcome covers all attempts.
 	errors     map[int]*Error
@@ -35,7 +37,12 @@ type batch struct {
 func (b *batch) send(ctx context.Context, c *caller, deadline time.Time) *Error {
 	b.errors, b.isDone = map[int]*Error{}, make([]bool, b.count)
 	b.request.contentType = ndjson
-	err := c.repeat(ctx, deadline, func(limit time.Duration) *Error { return b.attempt(ctx, c, limit) })
+	err := c.repeat(ctx, deadline, func(limit time.Duration) *Error {
+		if err := b.attempt(ctx, c, limit); !b.isSentOnce {
+			return err
+		}
+		return nil
+	})
 	for _, own := range b.errors {
 		c.keys.noteError(b.request.key, own)
 	}
@@ -98,8 +105,9 @@ func (b *batch) attempt(ctx context.Context, c *caller, limit time.Duration) *Er
 // givesUpWhenBusy, it returns nil for a 429 that had no effect, which stops the retries.
 func (b *batch) refused(err *Error) *Error {
 	// An invalid request was invalid in earlier attempts, too. So attempts whose answer was lost had no effect, and
-	// their Unknown outcomes are forgotten.
-	if !b.hasResults && !b.wasAccepted && err.isInvalid() {
+	// their Unknown outcomes are forgotten. That does not hold for `lines`, which an older node refuses after a newer
+	// one has accepted it.
+	if !b.hasResults && !b.wasAccepted && err.isInvalid() && !b.request.query.Has("lines") {
 		b.errors = map[int]*Error{}
 	}
 	b.wasAccepted = b.wasAccepted || err.Status != 0 && err.Outcome != NotApplied
@@ -144,20 +152,24 @@ func statusOf(code Code) int {
 	return 503
 }
 
+// batchOf returns a batch for route with one line for each call. It settles each call that gets its answer.
+func batchOf(route request, calls []*call) *batch {
+	for _, one := range calls {
+		route.body = append(append(route.body, one.line...), '\n')
+	}
+	route.isUrgent = true
+	answered := func(at int, answer []byte, err *Error) { calls[at].settle(answer, err) }
+	return &batch{request: &route, count: len(calls), answered: answered}
+}
+
 // writeTogether returns a function that sends several calls to route as one batch, with one line for each call. That
 // function returns the calls that were refused without effect, and settles the others.
 func writeTogether(c *caller, route request) together {
 	return func(ctx context.Context, deadline time.Time, calls []*call) (refused []*call) {
-		r := route
-		for _, one := range calls {
-			r.body = append(append(r.body, one.line...), '\n')
-		}
-		var done func()
-		r.isUrgent = true
-		r.key, done = c.keys.take(len(calls))
+		key, done := c.keys.take(len(calls))
 		defer done()
-		b := batch{request: &r, count: len(calls), givesUpWhenBusy: true}
-		b.answered = func(at int, answer []byte, err *Error) { calls[at].settle(answer, err) }
+		b := batchOf(route, calls)
+		b.request.key, b.givesUpWhenBusy = key, true
 		b.send(ctx, c, deadline)
 		for at, one := range calls {
 			switch err := b.errors[at]; {
@@ -172,6 +184,22 @@ func writeTogether(c *caller, route request) together {
 			}
 		}
 		return refused
+	}
+}
+
+// writeWithOwnKeys is like writeTogether, but each call that fails continues alone, where its key makes a retry safe.
+// A repeat of the whole batch could apply an answered call again, once its key has expired.
+func writeWithOwnKeys(c *caller, route request) together {
+	return func(ctx context.Context, deadline time.Time, calls []*call) (rest []*call) {
+		b := batchOf(route, calls)
+		b.isSentOnce = true
+		b.send(ctx, c, deadline)
+		for at, err := range b.errors {
+			if calls[at].continuesAfter(err) {
+				rest = append(rest, calls[at])
+			}
+		}
+		return rest
 	}
 }
 

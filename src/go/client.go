@@ -51,8 +51,9 @@ type Client struct {
 	locks        *locks
 	workers      *workers
 	waits        *jobWaits
-	reads        map[bool]*gathering // by whether they are local
-	proposals    sync.Map            // a *gathering for each ProposeOptions
+	reads        map[bool]*gathering   // by whether they are local
+	barriers     map[string]*gathering // by their `wait`
+	proposals    sync.Map              // a *gathering for each proposalKind
 	closeOnce    sync.Once
 }
 
@@ -68,6 +69,10 @@ func New(options Options) (*Client, error) {
 	client.workers = newWorkers(client.session, client.transactions)
 	client.waits = newJobWaits(caller)
 	client.reads = map[bool]*gathering{false: gatherReads(caller, false), true: gatherReads(caller, true)}
+	client.barriers = map[string]*gathering{}
+	for _, wait := range []string{"", "applied", "delivered"} {
+		client.barriers[wait] = gatherBarriers(caller, wait)
+	}
 	return client, nil
 }
 

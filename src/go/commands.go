@@ -94,6 +94,8 @@ func (o ProposeOptions) requestOf(client *Client, path string, maxKeyLength int)
 	return r
 }
 
+func (o ProposeOptions) isPlain() bool { return o.IdempotencyKey == "" && o.Traceparent == "" }
+
 func checkVersion(version int) *Error {
 	if version < 0 || version > math.MaxInt32 {
 		return invalid("Cannot use %d as a version: give a number from 1 to %d, or leave it out", version, math.MaxInt32)
@@ -101,12 +103,28 @@ func checkVersion(version int) *Error {
 	return nil
 }
 
-// proposalsWith gathers the proposals that have these options.
+// proposalKind is what the proposals of a shared request have in common.
+type proposalKind struct {
+	// options lack the key and the trace, which stand in each line.
+	options ProposeOptions
+	// isPlain: a line has only its command.
+	isPlain, hasOwnKey bool
+}
+
+// proposalsWith gathers the proposals that can share a request with one that has these options.
 func (c *Client) proposalsWith(options ProposeOptions) *gathering {
-	found, isKnown := c.proposals.Load(options)
+	kind := proposalKind{options: options, isPlain: options.isPlain(), hasOwnKey: options.IdempotencyKey != ""}
+	kind.options.IdempotencyKey, kind.options.Traceparent = "", ""
+	found, isKnown := c.proposals.Load(kind)
 	if !isKnown {
-		route := options.requestOf(c, "/v1/commands/batch", 0)
-		found, _ = c.proposals.LoadOrStore(options, newGathering(c.caller, true, writeTogether(c.caller, *route)))
+		route, write := kind.options.requestOf(c, "/v1/commands/batch", 0), writeTogether
+		if !kind.isPlain {
+			route.with("lines", "keyed")
+		}
+		if kind.hasOwnKey {
+			write = writeWithOwnKeys
+		}
+		found, _ = c.proposals.LoadOrStore(kind, newGathering(c.caller, true, write(c.caller, *route)))
 	}
 	return found.(*gathering)
 }
@@ -125,11 +143,14 @@ func Propose[Result any](ctx context.Context, client *Client, command any, optio
 	alone := func(ctx context.Context, deadline time.Time) ([]byte, *Error) {
 		return client.caller.writeUntil(ctx, deadline, r)
 	}
-	// A request has only one key and one trace context.
-	if isBytes || r.err != nil || options.IdempotencyKey != "" || options.Traceparent != "" {
+	switch {
+	case isBytes || r.err != nil:
 		text, err = alone(ctx, client.caller.deadlineOf(ctx))
-	} else {
+	case options.isPlain():
 		text, err = client.proposalsWith(options).add(ctx, &call{line: r.body, alone: alone})
+	default:
+		line := append([]byte(r.key+"\t"+options.Traceparent+"\t"), r.body...)
+		text, err = client.proposalsWith(options).addUnlessLone(ctx, &call{line: line, alone: alone})
 	}
 	applied, err := appliedOf[Result](text, err)
 	return applied, err.orNil()
@@ -225,10 +246,37 @@ func (c *Client) BarrierDelivered(ctx context.Context) (position int64, _ error)
 }
 
 func (c *Client) barrier(ctx context.Context, wait string) (answer struct{ Index, Position int64 }, _ error) {
-	// The answer of another node would say nothing about this application, which may be set aside.
-	r := &request{method: "GET", path: "/v1/barrier", node: c.caller.nodes.all[0]}
-	err := c.caller.call(ctx, r.with("wait", wait), &answer)
+	alone := func(ctx context.Context, deadline time.Time) ([]byte, *Error) {
+		return c.caller.callUntil(ctx, deadline, barrierRequest(c.caller, wait))
+	}
+	text, err := c.barriers[wait].addUnlessLone(ctx, &call{alone: alone})
+	if err == nil {
+		err = parse(text, &answer, false)
+	}
 	return answer, err.orNil()
+}
+
+func barrierRequest(c *caller, wait string) *request {
+	// The answer of another node would say nothing about this application, which may be set aside.
+	return (&request{method: "GET", path: "/v1/barrier", node: c.nodes.all[0]}).with("wait", wait)
+}
+
+// gatherBarriers lets barriers share a request. That is linearizable, because the request begins after all of its
+// calls. No call joins it later.
+func gatherBarriers(c *caller, wait string) *gathering {
+	return newGathering(c, false, func(ctx context.Context, deadline time.Time, calls []*call) (rest []*call) {
+		r := barrierRequest(c, wait)
+		r.isUrgent = true
+		text, err := c.callUntil(ctx, deadline, r)
+		for _, one := range calls {
+			if err == nil {
+				one.settle(text, nil)
+			} else if one.continuesAfter(err) {
+				rest = append(rest, one)
+			}
+		}
+		return rest
+	})
 }
 
 // Skip skips a command that applications reject, on every node. It refuses if hooks or a listener have taken the

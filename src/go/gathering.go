@@ -8,6 +8,7 @@ import (
 	"math"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -30,8 +31,7 @@ const (
 // alone makes a call in a request of its own.
 type alone func(ctx context.Context, deadline time.Time) ([]byte, *Error)
 
-// together sends calls in one request, and settles them. It returns those that had no effect, and must travel alone to
-// get their own answer.
+// together sends calls in one request, and settles them. It returns those that must travel alone to get their answer.
 type together func(ctx context.Context, deadline time.Time, calls []*call) []*call
 
 type call struct {
@@ -41,6 +41,8 @@ type call struct {
 	alone    alone
 	// isOfAttempt: it finishes a job or saves a step.
 	isOfAttempt bool
+	// earlier is the error of the shared request, after which the call continues alone.
+	earlier *Error
 	// trip is nil while the call waits.
 	trip   *trip
 	done   chan struct{}
@@ -69,6 +71,8 @@ type gathering struct {
 	caller   *caller
 	together together
 	proposes bool
+	// callers counts the calls of addUnlessLone that are in progress.
+	callers atomic.Int64
 
 	mutex      sync.Mutex
 	lanes      map[int]*lane
@@ -82,6 +86,33 @@ func newGathering(caller *caller, proposes bool, together together) *gathering {
 func (c *call) settle(answer []byte, err *Error) {
 	c.answer, c.err = answer, err
 	close(c.done)
+}
+
+// continuesAfter says whether the call has time to continue alone. Otherwise it fails. It must be safe to send it twice.
+func (c *call) continuesAfter(err *Error) bool {
+	if err.isTransient() && time.Until(c.deadline) < shortestTimeout {
+		c.settle(nil, err.with(func(e *Error) { e.isTimeUp = true }))
+		return false
+	}
+	c.earlier = err
+	return true
+}
+
+func (c *call) sendAlone() {
+	answer, err := c.alone(c.ctx, c.deadline)
+	if err != nil {
+		err = afterEarlier(c.earlier, err)
+	}
+	c.settle(answer, err)
+}
+
+// addUnlessLone is like add, but sends the call at once if no other is in progress. That saves a change of goroutine.
+func (g *gathering) addUnlessLone(ctx context.Context, c *call) ([]byte, *Error) {
+	defer g.callers.Add(-1)
+	if g.callers.Add(1) == 1 {
+		return c.alone(ctx, g.caller.deadlineOf(ctx))
+	}
+	return g.add(ctx, c)
 }
 
 // add takes a call with its line and `alone`, and returns its answer.
@@ -222,9 +253,8 @@ func (g *gathering) send(ctx context.Context, own *lane, calls []*call) bool {
 	})
 	g.mutex.Unlock()
 
-	sendAlone := func(c *call) { c.settle(c.alone(c.ctx, c.deadline)) }
 	if len(calls) == 1 {
-		sendAlone(calls[0])
+		calls[0].sendAlone()
 	} else {
 		deadline := calls[0].deadline
 		for _, c := range calls {
@@ -232,7 +262,7 @@ func (g *gathering) send(ctx context.Context, own *lane, calls []*call) bool {
 				deadline = c.deadline
 			}
 		}
-		inParallel(g.together(ctx, deadline, calls), sendAlone)
+		inParallel(g.together(ctx, deadline, calls), (*call).sendAlone)
 	}
 
 	g.mutex.Lock()
