@@ -264,7 +264,7 @@ func barrierRequest(c *caller, wait string) *request {
 // gatherBarriers lets barriers share a request. That is linearizable, because the request begins after all of its
 // calls. No call joins it later.
 func gatherBarriers(c *caller, wait string) *gathering {
-	return newGathering(c, false, func(ctx context.Context, deadline time.Time, calls []*call) (rest []*call) {
+	barriers := newGathering(c, false, func(ctx context.Context, deadline time.Time, calls []*call) (rest []*call) {
 		r := barrierRequest(c, wait)
 		r.isUrgent = true
 		text, err := c.callUntil(ctx, deadline, r)
@@ -277,6 +277,9 @@ func gatherBarriers(c *caller, wait string) *gathering {
 		}
 		return rest
 	})
+	// No barrier waits for the place of an earlier request, which may hang.
+	barriers.places = math.MaxInt
+	return barriers
 }
 
 // Skip skips a command that applications reject, on every node. It refuses if hooks or a listener have taken the

@@ -71,6 +71,8 @@ type gathering struct {
 	caller   *caller
 	together together
 	proposes bool
+	// places limits the requests of a lane that are not slow.
+	places int
 	// callers counts the calls of addUnlessLone that are in progress.
 	callers atomic.Int64
 
@@ -80,7 +82,7 @@ type gathering struct {
 }
 
 func newGathering(caller *caller, proposes bool, together together) *gathering {
-	return &gathering{caller: caller, together: together, proposes: proposes, lanes: map[int]*lane{}}
+	return &gathering{caller: caller, together: together, proposes: proposes, places: maxRequests, lanes: map[int]*lane{}}
 }
 
 func (c *call) settle(answer []byte, err *Error) {
@@ -132,7 +134,7 @@ func (g *gathering) add(ctx context.Context, c *call) ([]byte, *Error) {
 	if own.gathered != nil && len(own.waiting) >= own.expected {
 		close(own.gathered)
 		own.gathered = nil
-	} else if own.gathered == nil && own.senders < maxRequests {
+	} else if own.gathered == nil && own.senders < g.places {
 		own.senders++
 		go g.sendAll(own)
 	}

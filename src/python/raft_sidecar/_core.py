@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 import os
+import sys
 from typing import Literal, TypeAlias
 
 from ._calls.addresses import Addresses
@@ -94,7 +95,8 @@ class Core:
                 call.settle(answer)
             return []
 
-        return self._barriers.setdefault((mode, wait), Gathering(together, is_cancellable=True))
+        # No barrier waits for the place of an earlier request, which may hang.
+        return self._barriers.setdefault((mode, wait), Gathering(together, is_cancellable=True, places=sys.maxsize))
 
     def _reads(self, consistency: str) -> Gathering:
         """The reads of keys share one request, and so one question to the quorum."""

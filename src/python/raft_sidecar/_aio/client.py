@@ -303,7 +303,7 @@ class AsyncSidecar:
             return Answer(await core.proposals(wait, version, "plain").add(body, seconds(timeout), alone))
         line = f"{'' if key is None else header_of(key)}\t{traceparent or ''}\t{body}"
         proposals = core.proposals(wait, version, "traced" if key is None else "keyed")
-        return Answer(await proposals.add_unless_lone(line, seconds(timeout), alone))
+        return Answer(await proposals.add(line, seconds(timeout), alone))
 
     async def propose_batch(
         self,

@@ -64,15 +64,15 @@ class _Lane:
     """Calls with the same time-out."""
 
     timeout: float
+    places: int
     waiting: deque[Call] = field(default_factory=deque)
-    places: int = _MAX_REQUESTS
     is_scheduled: bool = False
 
 
 class Gathering:
-    def __init__(self, together: Together, *, is_cancellable: bool = False) -> None:
+    def __init__(self, together: Together, *, is_cancellable: bool = False, places: int = _MAX_REQUESTS) -> None:
         """With `is_cancellable`, a request that hangs ends when all of its calls are cancelled."""
-        self._together, self._is_cancellable = together, is_cancellable
+        self._together, self._is_cancellable, self._places = together, is_cancellable, places
         self._loop = asyncio.get_running_loop()
         self._lanes: dict[float, _Lane] = {}
         self._in_progress = self._callers = 0
@@ -88,7 +88,7 @@ class Gathering:
     def add(self, line: str, timeout: float, alone: Alone) -> Awaitable[Any]:
         if len(line) > _MAX_LENGTH:
             return alone(line, timeout)
-        lane = self._lanes.get(timeout) or self._lanes.setdefault(timeout, _Lane(timeout))
+        lane = self._lanes.get(timeout) or self._lanes.setdefault(timeout, _Lane(timeout, self._places))
         answer = self._loop.create_future()
         lane.waiting.append(Call(line, alone, monotonic() + timeout, answer))
         self._schedule(lane)
@@ -105,7 +105,7 @@ class Gathering:
             if calls := _take(lane.waiting):
                 lane.places -= 1
                 spawn(self._send(lane, calls))
-        if lane.places == _MAX_REQUESTS:
+        if lane.places == self._places:
             del self._lanes[lane.timeout]
 
     async def _send(self, lane: _Lane, calls: list[Call]) -> None:
@@ -127,6 +127,7 @@ class Gathering:
                 timer = self._loop.call_later(_SLOW, leave_if_slow)
 
         def become_slow() -> None:
+            assert task is not None
             self._end_with(calls, task)
             leave_if_slow()
 
@@ -154,9 +155,9 @@ class Gathering:
             self._in_progress -= len(calls)
         leave()
 
-    def _end_with(self, calls: list[Call], task: asyncio.Task[Any] | None) -> None:
+    def _end_with(self, calls: list[Call], task: asyncio.Task[Any]) -> None:
         """Cancels the task when no call waits for it any more, so that it holds no connection and sends no retry."""
-        if self._is_cancellable and task is not None:
+        if self._is_cancellable:
             answers = asyncio.gather(*(call.answer for call in calls), return_exceptions=True)
             answers.add_done_callback(lambda _: task.cancel())
 

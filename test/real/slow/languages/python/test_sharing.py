@@ -79,7 +79,7 @@ async def outcomes(calls):
 
 
 async def hanging(call, asked):
-    """A lone call leaves at once. While this one hangs, the calls of its kind that begin together share a request."""
+    """A lone barrier leaves at once. While this one hangs, those of its kind that begin together share a request."""
     begin(call)[0].add_done_callback(lambda task: task.cancelled() or task.exception())
     return await asked()
 
@@ -136,7 +136,6 @@ class Proposals(Case):
             ([{"traceparent": "s"}, {"traceparent": "t"}], ["\ts\t0", "\tt\t1"], "keyed"),
             ([{"key": "a"}, {"key": "b", "traceparent": "t"}], ["a\t\t0", "b\tt\t1"], "keyed"),
         ):
-            await hanging(raft.propose("first", **options[0]), asked)
             calls = begin(*(raft.propose(at, **own) for at, own in enumerate(options)))
             request = await asked()
             self.assertEqual((request.lines, request.query.get("lines")), (lines, form))
@@ -148,7 +147,6 @@ class Proposals(Case):
 
     @with_mock
     async def test_a_line_that_fails_continues_alone_with_its_key_and_its_outcome(self, raft, asked):
-        await hanging(raft.propose(0, key="first"), asked)
         calls = begin(*(raft.propose(key, key=key) for key in "abcd"))
         failures = [problem("commit-timeout", "unknown"), problem("too-many-keys"), problem("no-leader")]
         (await asked()).answer({"results": [{"index": 1}, *failures]})
@@ -163,7 +161,6 @@ class Proposals(Case):
 
     @with_mock
     async def test_a_traced_call_gets_no_new_key_when_an_older_node_refuses_the_repeat(self, raft, asked):
-        await hanging(raft.propose(0, traceparent=TRACE), asked)
         calls = begin(*(raft.propose(at, traceparent=TRACE) for at in (1, 2)))
         (await asked()).writer.close()
         (await asked()).refuse("invalid-parameter", 400)
