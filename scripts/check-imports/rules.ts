@@ -101,7 +101,15 @@ const folders: Readonly<Record<string, Folder>> = {
     types: ['raft', 'node/ports.ts'],
   },
   peers: {
-    values: ['base/errors.ts', 'base/without-ids.ts', 'json', 'base/schema.ts', 'config/address.ts', 'status'],
+    values: [
+      'base/errors.ts',
+      'base/free.ts',
+      'base/without-ids.ts',
+      'json',
+      'base/schema.ts',
+      'config/address.ts',
+      'status',
+    ],
     types: ['raft', ...nodeTypes],
   },
   founding: {
@@ -142,6 +150,7 @@ const folders: Readonly<Record<string, Folder>> = {
     values: [
       'base/dump-advice.ts',
       'base/errors.ts',
+      'base/free.ts',
       'json',
       'base/sleeper.ts',
       'storage/snapshots/application-part.ts',
@@ -155,6 +164,7 @@ const folders: Readonly<Record<string, Folder>> = {
   config: { values: ['base/errors.ts'], types: ['raft'] },
   api: {
     values: [
+      'base/free.ts',
       'base/large-files.ts',
       'base/errors.ts',
       'json',

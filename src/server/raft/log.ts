@@ -9,8 +9,10 @@ import { historyOfSnapshot, type SnapshotMetadata } from './snapshot.ts'
 import { TermRuns } from './term-runs.ts'
 import type { Recovered } from './work.ts'
 
-/** Entries that a slow follower still needs may take this many times the usual size of the cache. */
+/** Entries that a slow follower or application still needs may take this many times the usual size of the cache. */
 const largeCache = 64
+/** Most entries that stay in memory for the application. A small entry takes more of the heap than its record has. */
+export const maxUndeliveredEntries = 4096
 
 export class RaftLog {
   readonly #terms: TermRuns
@@ -18,6 +20,8 @@ export class RaftLog {
   /** Entries from `cachedFrom` to the end of the log. */
   #cache: Entry[] = []
   #cachedBytes = 0
+  /** Entries after this index stay in memory, within the limits, because the application is about to get them. */
+  #deliveredIndex = Number.POSITIVE_INFINITY
   #durableIndex: number
   /** The first index that no save contains yet. */
   #unsavedFrom: number
@@ -183,10 +187,7 @@ export class RaftLog {
     return entries
   }
 
-  /**
-   * This save and every earlier one are on disk. Uncommitted entries stay in memory, because their proposers wait for
-   * them. Entries after `sentIndex` also stay, unless there are too many, because a follower is about to get them.
-   */
+  /** This save and every earlier one are on disk. Their entries may leave memory, by the rules of `#release`. */
   saved(saveId: number, commitIndex: number, sentIndex: number): void {
     let oldest = this.#inFlight[0]
     while (oldest !== undefined && oldest.id <= saveId) {
@@ -196,8 +197,14 @@ export class RaftLog {
     }
     const replacedBy = this.#replaced?.saveId ?? null
     if (replacedBy !== null && replacedBy <= saveId) this.#replaced = null
-    const isLarge = this.#cachedBytes > largeCache * this.#maxCachedBytes
-    this.#evict(Math.min(this.#durableIndex, commitIndex, isLarge ? commitIndex : sentIndex))
+    this.#release(commitIndex, sentIndex)
+  }
+
+  /** The application needs no entry through `index`. These may leave memory, by the rules of `#release`. */
+  delivered(index: number, commitIndex: number, sentIndex: number): void {
+    if (index === this.#deliveredIndex) return
+    this.#deliveredIndex = index
+    this.#release(commitIndex, sentIndex)
   }
 
   /**
@@ -231,6 +238,19 @@ export class RaftLog {
     // save completes.
     for (const save of this.#inFlight) save.through = Math.min(save.through, index - 1)
     while (this.configuration.index >= index) this.#configurations.pop()
+  }
+
+  /**
+   * Uncommitted entries stay in memory, because their proposers wait for them. Entries after `sentIndex` and those that
+   * the application is about to get also stay, unless there are too many. Nothing stays for an application that has
+   * fallen behind, because it reads from the disk until it has caught up.
+   */
+  #release(commitIndex: number, sentIndex: number): void {
+    const delivered = this.#deliveredIndex
+    const keepsUp = delivered + 1 >= this.cachedFrom && commitIndex - delivered <= maxUndeliveredEntries
+    const passedOn = keepsUp ? Math.min(sentIndex, delivered) : sentIndex
+    const isLarge = this.#cachedBytes > largeCache * this.#maxCachedBytes
+    this.#evict(Math.min(this.#durableIndex, commitIndex, isLarge ? commitIndex : passedOn))
   }
 
   #evict(through: number): void {

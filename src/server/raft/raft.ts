@@ -211,6 +211,14 @@ export class Raft {
     return handleChangeMembers(this.#s, request)
   }
 
+  /**
+   * Keeps the entries after this index in memory for the application, within limits. With Infinity, it keeps none.
+   * Committed entries may leave memory, so take them first.
+   */
+  delivered(index: number): void {
+    this.#s.log.delivered(index, this.#s.commitIndex, this.#sentIndex)
+  }
+
   /** Advances the algorithm's time to `nowMs`, which must never go back. */
   #moveTo(nowMs: number): void {
     assert(nowMs >= this.#s.nowMs, () => `Time went back from ${this.#s.nowMs} to ${nowMs}`)
@@ -300,14 +308,19 @@ export class Raft {
       this.#hardStatesInFlight.shift()
       oldest = this.#hardStatesInFlight[0]
     }
-    const sent = s.role.name === 'leader' ? sentIndex(s.role) : s.commitIndex
-    s.log.saved(id, s.commitIndex, Math.min(sent, s.fetchedFrom - 1))
+    s.log.saved(id, s.commitIndex, this.#sentIndex)
     if (s.durable !== durable && isHardStateDurable(s)) handleHardStateSaved(s, tookMs)
     if (s.role.name === 'follower') commitEarly(s, s.role)
     if (s.role.name === 'leader') handleSaved(s, s.role)
     // An election may have waited for this save, so check the election timer now. If a leader is known, wait for the
     // next tick instead, because the leader's messages may still be queued.
     else if (this.leader === null) tickElection(s, s.role)
+  }
+
+  /** The last entry that no follower or non-voter is about to get. */
+  get #sentIndex(): number {
+    const s = this.#s
+    return Math.min(s.role.name === 'leader' ? sentIndex(s.role) : s.commitIndex, s.fetchedFrom - 1)
   }
 
   /** Validates a peer's message and checks its term, then passes it to the handler for its type. */
@@ -502,7 +515,7 @@ export class Raft {
     return this.#s.snapshot
   }
 
-  get log(): Omit<RaftLog, 'append' | 'takeUnsaved' | 'saved' | 'compactTo' | 'reset'> {
+  get log(): Omit<RaftLog, 'append' | 'takeUnsaved' | 'saved' | 'delivered' | 'compactTo' | 'reset'> {
     return this.#s.log
   }
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { isUpToDate } from '../../../src/server/raft/entry.ts'
-import { RaftLog } from '../../../src/server/raft/log.ts'
+import { maxUndeliveredEntries, RaftLog } from '../../../src/server/raft/log.ts'
 import { TermRuns } from '../../../src/server/raft/term-runs.ts'
 import type { Recovered } from '../../../src/server/raft/work.ts'
 import { entry } from '../../tools/entries.ts'
@@ -186,6 +186,39 @@ describe('the cache in memory', () => {
     log.takeUnsaved(1, everything)
     log.saved(1, 2, 2)
     assert.equal(log.cachedFrom, 3)
+  })
+
+  test('keeps entries until the application has them', () => {
+    const log = logWith([1, 1, 1, 1], 1)
+    log.delivered(1, 0, 0)
+    log.takeUnsaved(1, everything)
+    log.saved(1, 4, 4)
+    assert.equal(log.cachedFrom, 2)
+    log.delivered(4, 4, 3)
+    assert.equal(log.cachedFrom, 4, 'a follower still needs the last one')
+  })
+
+  test('keeps only so many bytes for the application, and none once it has fallen behind', () => {
+    const log = logWith(Array<number>(9).fill(1), 1)
+    log.delivered(0, 0, 0)
+    log.takeUnsaved(1, everything)
+    log.saved(1, 9, 9)
+    assert.equal(log.cachedFrom, 10)
+    log.append(logOf([1], 10))
+    log.takeUnsaved(2, everything)
+    log.saved(2, 10, 10)
+    assert.equal(log.cachedFrom, 11)
+  })
+
+  test('keeps only so many entries for the application', () => {
+    const count = maxUndeliveredEntries + 1
+    const log = logWith(Array<number>(count).fill(1), count)
+    log.delivered(0, 0, 0)
+    log.takeUnsaved(1, everything)
+    log.saved(1, count - 1, count)
+    assert.equal(log.cachedFrom, 1)
+    log.saved(1, count, count)
+    assert.ok(log.cachedFrom > count / 2)
   })
 
   test('shrinks to three quarters of the limit when it is full', () => {

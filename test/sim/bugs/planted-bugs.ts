@@ -12,6 +12,7 @@ import { foundingBugs } from './founding.ts'
 import { hopBugs } from './hops.ts'
 import { instanceBugs } from './instances.ts'
 import { jobBugs } from './jobs.ts'
+import { largeCommandBugs } from './large-commands.ts'
 import { largeFileBugs } from './large-files.ts'
 import { listenerBugs } from './listeners.ts'
 import { lostFileBugs } from './lost-files.ts'
@@ -52,6 +53,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...nodeWritesBugs,
   ...raftBugs,
   ...storageBugs,
+  ...largeCommandBugs,
   ...largeFileBugs,
   ...lostFileBugs,
   ...storeBugs,

@@ -4,6 +4,7 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { Static, TObject } from 'typebox'
+import { free } from '../../base/free.ts'
 import { validatorOf } from '../../base/schema.ts'
 import { jsonProblem } from '../../json/json.ts'
 import { guarded } from '../http/guarded.ts'
@@ -122,7 +123,12 @@ function readBody(
   const end = () => {
     lease?.close()
     // Node's parser gives each chunk its own memory, so a command that lives long keeps no read buffer alive.
-    resolve(chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks))
+    if (chunks.length === 1) return resolve(chunks[0] as Buffer)
+    const body = Buffer.concat(chunks)
+    // The body is a copy, and only this function listens for the chunks. Those of a channel may be views of what its
+    // socket has read. But one that fills such a read shares it with no other message, and the channel is past it.
+    for (const chunk of chunks.splice(0)) free(chunk)
+    resolve(body)
   }
   request.on('end', guarded(end, reject))
 }

@@ -169,6 +169,7 @@ export class Loop implements Turns {
   #passToReaders(work: Work, nowMs: number): void {
     const { readers, storeApplier, reads } = this.parts
     const committed = readers.takeCommitted(work.commitIndex, nowMs)
+    if (this.core.receiver !== null) this.core.raft.delivered(this.#deliveredIndex)
     if (committed !== null) {
       storeApplier.postpone(work.commitIndex, committed)
       // If this iteration of the loop saves entries, apply the committed ones in a later iteration. Saves and messages
@@ -178,6 +179,13 @@ export class Loop implements Turns {
       else if (this.#latency.isStoreUsed(nowMs)) this.core.schedule()
     }
     for (const { readId, index } of work.reads) reads.answered(readId, index)
+  }
+
+  /** How far the application has got. Infinity while delivery is blocked, so that no entry waits for it in memory. */
+  get #deliveredIndex(): number {
+    const { delivery, listener } = this.#options
+    if (delivery?.blocked === null) return delivery.appliedIndex
+    return listener?.blocked === null ? listener.acknowledgedIndex : Number.POSITIVE_INFINITY
   }
 
   /** Lets the components that watch Raft's state, such as log fetching and snapshot transfers, react to its changes. */

@@ -5,6 +5,7 @@
 import type { Socket } from 'node:net'
 import { patientMs } from '../../../common/connect-patience.ts'
 import { messageOf } from '../../base/errors.ts'
+import { free } from '../../base/free.ts'
 import type { Standing } from '../../node/ports.ts'
 import type { Fork } from '../../raft/fork.ts'
 import { decodeGreeting, type Greeting } from '../handshake/greeting.ts'
@@ -28,7 +29,10 @@ export interface LinkEnd {
 export interface LinkHandlers {
   /** Called once, when the peer's greeting arrives. Answer with `establish`, `refuse` or `end`, now or later. */
   greeted(greeting: Greeting): void
-  /** Called for each frame that arrives after `establish`. The fields and the body are not validated yet. */
+  /**
+   * Called for each frame that arrives after `establish`. The fields and the body are not validated yet. The fields can
+   * be read only during the call.
+   */
   frame(fields: Fields, body: Uint8Array): void
   /**
    * Called several times a second while established. `silentMs` is 0 when something has arrived since the last tick.
@@ -216,6 +220,9 @@ export class Link {
     if (this.#phase === 'established') this.#hasHeard = true
     try {
       this.#parser.push(chunk)
+      // Only this link reads the socket, and TLS hands over a copy. The parser has copied every body and every
+      // unfinished frame. The handlers have read each header into numbers and strings.
+      free(chunk)
     } catch (error) {
       // Any other error is a bug in the code that handled the message.
       if (!(error instanceof ProtocolError)) throw error

@@ -119,6 +119,22 @@ export class EntryIndex {
     return beyond
   }
 
+  /**
+   * Returns the last entry of those from `index` on that fit into `bytes`, with the headers of batches between and
+   * after them. `index - 1` when none fits. The log must have the entry at `index`.
+   */
+  lastWithin(index: number, bytes: number): number {
+    const limit = this.#bytesBefore(index) + bytes
+    let within = index - 1
+    let beyond = this.#lastIndex + 1
+    while (beyond - within > 1) {
+      const middle = Math.floor((within + beyond) / 2)
+      if (this.#bytesBefore(middle + 1) <= limit) within = middle
+      else beyond = middle
+    }
+    return within
+  }
+
   /** Returns the running total of the log's bytes before the entry at `index`. */
   #bytesBefore(index: number): number {
     if (index > this.#lastIndex) return this.#endBytes

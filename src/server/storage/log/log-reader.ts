@@ -32,15 +32,18 @@ export class LogReader {
   }
 
   /**
-   * Returns at least one entry if `from` is in the log, and stops when the records exceed `maxBytes`. Rejects with
-   * FatalError on bit rot.
+   * Returns at least one entry if `from` is in the log. Stops before an entry that may exceed `maxBytes`, without
+   * reading it. Rejects with FatalError on bit rot.
    */
   async read(from: number, through: number, maxBytes: number): Promise<Entry[]> {
     const entries: Entry[] = []
     let bytes = 0
-    for (let index = from; index <= through && (bytes < maxBytes || bytes === 0);) {
-      const run = this.#run(index, through, maxBytes - bytes)
-      if (run === null) break
+    for (let index = from; index <= through;) {
+      const first = this.#index.position(index)
+      if (first === null) break
+      const last = Math.min(through, this.#index.lastWithin(index, maxBytes - bytes))
+      if (last < index && entries.length > 0) break
+      const run = this.#run(first, { from: index, through: last, maxBytes: maxBytes - bytes })
       const read = await this.#readRun(run).catch((error: unknown) => {
         // The segment of a compacted entry may be gone.
         if (this.#isCurrent(run.from, run.segment, run.offsets[0] as number)) throw error
@@ -49,7 +52,6 @@ export class LogReader {
       if (read.length === 0) break
       for (const [at, entry] of read.entries()) {
         if (!this.#isCurrent(entry.index, run.segment, run.offsets[at] as number)) return entries
-        if (entries.length > 0 && bytes + entry.record.length > maxBytes) return entries
         entries.push(entry)
         bytes += entry.record.length
       }
@@ -63,9 +65,8 @@ export class LogReader {
     return position !== null && position.segment === segment && position.offset === offset
   }
 
-  #run(from: number, through: number, maxBytes: number): Run | null {
-    const first = this.#index.position(from)
-    if (first === null) return null
+  /** Has at least the entry at `first`. `maxBytes` also counts replaced records, which the index leaves out. */
+  #run(first: Position, { from, through, maxBytes }: Record<'from' | 'through' | 'maxBytes', number>): Run {
     const offsets: number[] = []
     let position: Position | null = first
     while (follows(position, first.segment, offsets)) {

@@ -37,7 +37,7 @@ test('the document describes the commands that the sidecar sends to the applicat
   const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
   const bytes = { kind: 'bytes', payload: Buffer.from([255]) } as const
   const commands = [...log.append(1), log.appendAttributed('order-1', traceparent), log.appendOne(bytes)]
-  const sent = JSON.parse(new ApplyBodyEncoder('test', 'n1').encode(0, commands).toString())
+  const sent = JSON.parse(new ApplyBodyEncoder('test', 'n1').encode(0, commands).bytes.toString())
   const schema = document.webhooks.apply?.post?.requestBody?.content['application/json']?.schema
   assert.ok(schema !== undefined)
   assertFits(document, schema, sent, 'POST {APP_URL}/apply')
@@ -49,7 +49,7 @@ test('the document describes the requests to a listener, also after missed comma
   assert.ok(schema !== undefined)
   for (const isMissed of [false, true]) {
     const sent = JSON.parse(
-      new ApplyBodyEncoder('test', 'n1', isMissed).encode(7, new SampleLog(7, ['{n}']).append(2)).toString(),
+      new ApplyBodyEncoder('test', 'n1', isMissed).encode(7, new SampleLog(7, ['{n}']).append(2)).bytes.toString(),
     )
     assert.equal('missed' in sent, isMissed)
     assertFits(document, schema, sent, 'POST {APP_WEBHOOK_URL}')

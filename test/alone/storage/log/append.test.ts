@@ -91,6 +91,27 @@ for (const [name, makeDisk] of [
   })
 }
 
+test('a reader that takes the log in portions gets no record from the disk twice', async () => {
+  const disk = new MemoryDisk()
+  const { storage, save } = await open(disk.mount(), { segmentBytes: 50_000 })
+  const list = entries(1, 20, 1, 10_000)
+  for (let from = 0; from < list.length; from += 2) await save(list.slice(from, from + 2), term1)
+  for (const [maxBytes, portion] of [
+    [1, 1],
+    [15_000, 1],
+    [25_000, 2],
+    [55_000, 5],
+  ] as const) {
+    let readBytes = 0
+    disk.before = ({ kind, bytes }) => {
+      if (kind === 'read') readBytes += bytes
+    }
+    for (let at = 0; at < list.length; at += portion)
+      assert.deepEqual(await storage.read(at + 1, list.length, maxBytes), list.slice(at, at + portion))
+    assert.equal(Math.floor(readBytes / 10_000), list.length)
+  }
+})
+
 test('records can have any size, even larger than a segment or a batch', async () => {
   const disk = new MemoryDisk()
   const sizes = [
