@@ -11,6 +11,10 @@ const hmac = { name: 'HMAC', hash: 'SHA-256' }
 /** Returns a function that reads the body of a request, and throws Refused unless one of the secrets has signed it. */
 export function signatureVerifier(secret: unknown): (request: SidecarRequest) => Promise<Uint8Array> {
   const secrets = readSecrets(secret)
+  const importKeys = () =>
+    Promise.all(secrets.map((bytes) => crypto.subtle.importKey('raw', bytes, hmac, false, ['verify'])))
+  // It holds no promise, because a Cloudflare Worker must not wait for one that another request has begun.
+  let keys: Awaited<ReturnType<typeof importKeys>> | undefined
   return async ({ header, readBody }) => {
     const [id, timestamp, signatures] = ['id', 'timestamp', 'signature'].map((name) => header(`webhook-${name}`))
     if (!id || !timestamp || !signatures)
@@ -20,8 +24,8 @@ export function signatureVerifier(secret: unknown): (request: SidecarRequest) =>
     const body = await readBody()
     const content = joinBytes([new TextEncoder().encode(`${id}.${timestamp}.`), body])
     const given = signatures.match(/(?<=(?:^| )v1,)[A-Za-z0-9+/]{43}=/g)?.slice(0, maxSignatures) ?? []
-    for (const bytes of secrets) {
-      const key = await crypto.subtle.importKey('raw', bytes, hmac, false, ['verify'])
+    keys ??= await importKeys()
+    for (const key of keys) {
       for (const signature of given)
         if (await crypto.subtle.verify(hmac, key, fromBase64(signature), content)) return body
     }
