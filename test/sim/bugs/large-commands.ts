@@ -9,11 +9,11 @@ const client = 'server/delivery/http/hook-client.ts'
 export const largeCommandBugs: readonly PlantedBug[] = [
   {
     ...bug('large command: freed while the socket sends it', client, ' && this.#http1Socket.writableLength === 0', ''),
-    directed: `${freed}: over HTTP, a body stays`,
+    directed: `${freed}: a body stays when`,
   },
   {
     ...bug('large command: freed while HTTP/2 sends it', client, "socket.alpnProtocol === 'h2'", 'false'),
-    directed: `${freed}: over HTTP/2, a body stays`,
+    directed: `${freed}: a body stays when`,
   },
   {
     ...bug('large command: shared memory is freed', 'server/base/free.ts', ' && length === buffer.byteLength', ''),

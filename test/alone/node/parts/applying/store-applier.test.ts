@@ -113,7 +113,7 @@ test('the next committed entries are applied synchronously', () => {
 test('slow entries are applied in several turns, each once and in order', async () => {
   const bench = new Bench()
   const payload = commandOf({ op: 'delete', key: 'k', ifModifiedIndex: null })
-  bench.log = keyedLog(7).map((one) => ({ ...one, kind: 'store', payload }))
+  bench.log = keyedLog(7).map(({ index, key }) => entry({ term: 1, index, key, kind: 'store', payload }))
   bench.entryMs = 30
   bench.commit(5, bench.log.slice(0, 5))
   assert.deepEqual(bench.applied, [1, 2])
