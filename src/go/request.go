@@ -77,7 +77,7 @@ func (r *request) withObject(body *object) *request {
 // withKey sets a key that the application has chosen, unless it is empty.
 func (r *request) withKey(key string, maxLength int) *request {
 	if !isVisible(key) || len(key) > maxLength {
-		r.err = invalid("Cannot use %q as an idempotency key: give 1 to %d visible ASCII characters", key, maxLength)
+		r.err = invalid("Cannot use %q as an idempotency key: give 1 to %d visible ASCII characters, without spaces", key, maxLength)
 	}
 	// A key that begins like a quoted string would be parsed as one, so it is quoted.
 	if r.key = key; strings.HasPrefix(key, `"`) {

@@ -72,6 +72,7 @@ class NumberedKeys:
 def header_of(key: str) -> str:
     """Validates an idempotency key that the application has chosen, and returns it as a header value."""
     if not re.fullmatch(r"[!-~]{1,255}", key):
-        raise ValueError(f"Cannot use {key!r} as an idempotency key: give 1 to 255 visible ASCII characters")
+        wanted = "give 1 to 255 visible ASCII characters, without spaces"
+        raise ValueError(f"Cannot use {key!r} as an idempotency key: {wanted}")
     # A key that begins like a quoted string would be parsed as one, so it is quoted.
     return '"' + re.sub(r'["\\]', r"\\\g<0>", key) + '"' if key.startswith('"') else key

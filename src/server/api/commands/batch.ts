@@ -33,7 +33,7 @@ const BatchQuery = Type.Object(
     lines: Type.Optional(
       Type.Enum(['keyed'], {
         description:
-          'keyed: each line is its own Idempotency-Key, a tab, its own traceparent, a tab, and the command. An empty field is taken from the headers. A line that gets `too-many-keys` does not stop the later lines',
+          'keyed: each line is its own Idempotency-Key, a tab, its own traceparent, a tab, and the command. A line without a key gets the key K/LINE, if the request has the key K. A line without a traceparent gets that of the request',
       }),
     ),
   },
@@ -69,12 +69,13 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
       tag: 'commands',
       summary: 'Propose many commands together',
       description:
-        'The commands travel together and take effect in their order, but they are not a transaction. A batch has at most 10,000 lines and 16 MiB, or MAX_PENDING_BYTES if that is less. When a line is not a command, `detail` names the line and nothing is proposed. With the Idempotency-Key K, line 1 has the key K/1. K can have at most 249 characters. The order also holds across a failover, or a retry with the same key. Other writes may come between the lines. When a line is refused or times out, the node refuses the later lines that it has not yet sent to the leader. One refusal does not stop the later lines: that of a line whose idempotency key was already used for a different command.',
+        "The commands travel together and take effect in their order, but they are not a transaction. A batch has at most 10,000 lines and 16 MiB, or MAX_PENDING_BYTES if that is less. When a line is not a command, `detail` names the line and nothing is proposed. With the Idempotency-Key K, line 1 has the key K/1. K can have at most 249 characters. The order also holds across a failover, or a retry with the same key. Other writes may come between the lines. When a line is refused or times out, the node refuses the later lines that it has not yet sent to the leader. But the later lines go on if a line's idempotency key was already used for a different command, or if a line of `lines=keyed` gets `too-many-keys`.",
       query: BatchQuery,
       headers: proposalHeaders,
       body: {
         'application/x-ndjson': Type.String({
-          description: 'One JSON command per line, without empty lines between them',
+          description:
+            'One JSON command per line, without empty lines between them. See `lines` for a key in each line',
         }),
       },
       answers: {

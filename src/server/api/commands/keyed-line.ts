@@ -5,6 +5,8 @@ import { Refusal } from '../http/problem.ts'
 import { type ProposalHeaders, parseIdempotencyKey, traceparentOf } from '../http/proposal-headers.ts'
 
 const tab = 9
+/** As Latin-1. */
+const byteOrderMark = '\xef\xbb\xbf'
 
 /** Returns where the command of the line begins. Throws Refusal. */
 export function commandStartOf(line: Buffer, number: number): number {
@@ -22,6 +24,8 @@ export function readFields(fields: Buffer, number: number, defaults: ProposalHea
   // Each field is decoded separately, because a slice of a string would keep the whole string in memory.
   const key = fields.toString('latin1', 0, keyEnd)
   const traceparent = fields.toString('latin1', keyEnd + 1, fields.length - 1)
+  if (key.startsWith(byteOrderMark))
+    throw new Refusal('invalid-command', `Line ${number} begins with a byte order mark: save the text without one.`)
   return {
     key: key === '' ? defaults.key : parseIdempotencyKey(key, `The key of line ${number}`),
     traceparent: traceparent === '' ? defaults.traceparent : traceparentOf({ traceparent }),

@@ -26,10 +26,7 @@ export function proposalHeadersOf(headers: IncomingHttpHeaders, maxKeyLength?: n
 export function parseIdempotencyKey(text: string, what: string, maxLength = 255): string {
   const key = text.startsWith('"') ? unquote(text) : text
   if (key !== null && key.length <= maxLength && /^[\x21-\x7e]+$/.test(key)) return key
-  throw new Refusal(
-    'invalid-parameter',
-    `${what} is not 1 to ${maxLength} visible ASCII characters, bare or in double quotes.`,
-  )
+  throw new Refusal('invalid-parameter', `${what} is not 1 to ${maxLength} visible ASCII characters without spaces.`)
 }
 
 /**

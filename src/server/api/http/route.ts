@@ -30,7 +30,7 @@ export const tags = {
 
 export const requestHeaders = {
   'Idempotency-Key':
-    'The command takes effect exactly once, and a repeated request with the same key gets the first answer. 1 to 255 visible ASCII characters, with or without double quotes. The clients use numbered keys, `~CLIENT.NUMBER.FLOOR`: such a key retires all numbers of that client below FLOOR.',
+    'The command takes effect exactly once, and a repeated request with the same key gets the first answer. It has 1 to 255 visible ASCII characters, without spaces. Double quotes around it are not part of the key. The clients use numbered keys, `~CLIENT.NUMBER.FLOOR`: such a key retires all numbers of that client below FLOOR.',
   traceparent:
     'W3C trace context. The application gets it with its command. Added jobs get it in their meta, unless the Idempotency-Key is numbered. In that case, put `traceparent` into the meta of each job yourself. Other writes only store the header in the log. An invalid header is ignored.',
   'raft-min-index': 'Wait until this node has applied this index, which is the raft-index of an earlier answer.',

@@ -162,6 +162,7 @@ for (const [what, line, code, detail] of [
   ['one tab', 'k\t2', 'invalid-command', /^Line 2 has fewer than two tabs/],
   ['no command', 'k\t\t', 'invalid-command', /^Line 2 is not valid JSON/],
   ['a space in its key', 'a b\t\t2', 'invalid-parameter', /^The key of line 2 is not 1 to 255/],
+  ['a byte order mark', '\ufeffk\t\t2', 'invalid-command', /^Line 2 begins with a byte order mark/],
   ['a key beyond ASCII', 'ü\t\t2', 'invalid-parameter', /^The key of line 2/],
   ['a key that is too long', `${'k'.repeat(256)}\t\t2`, 'invalid-parameter', /^The key of line 2/],
 ] as const) {
