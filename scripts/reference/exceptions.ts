@@ -45,6 +45,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     "With two or three voters, a follower can acknowledge a write before the leader knows that it is committed. The leader's status and local reads can then lack that write. A linearizable read may wait until a follower has saved a write in progress.",
     'In such a cluster, reads can stop with the writes when no follower can save a write. That happens if the leader had noticed no fault before that write. It notices a silent follower within two heartbeats, but a full or hanging disk may show only at a write. So in an idle cluster, even disks that fail hours apart can cause this. Sessions may then lose their locks.',
     'The cluster may forget a long result before its idempotency key. A retry then gets `result-unknown`.',
+    'Concurrent calls of one client share a request, which is answered when all of them are. So a stuck command can delay the answers of the others by up to 10 seconds.',
     'The TTL of a key pauses while the cluster has no leader, and each election may add up to 10 seconds.',
     'While the cluster has no leader, a watch of keys stays silent, and reports no error.',
   ],

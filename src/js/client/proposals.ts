@@ -8,6 +8,7 @@ import { keyedLine, proposeKeyed } from './calls/keyed-batch.ts'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
 import { type Body, idempotencyKey, jsonOf, requestOf, retried } from './calls/request.ts'
 import type { Endpoint } from './calls/send.ts'
+import { currentTrace } from './jobs/trace.ts'
 import { isVersion, versionRange } from './version.ts'
 
 const maxBatchKeyLength = 255 - '/10000'.length
@@ -23,7 +24,10 @@ export interface ProposeOptions extends CallOptions {
    * `delivered` also waits for a listener, and asks the first address unless the client has `sharedListener`.
    */
   readonly wait?: 'applied' | 'committed' | 'delivered'
-  /** W3C trace context. It travels through the log to the application's hooks. */
+  /**
+   * W3C trace context. It travels through the log to the application's hooks. The default of `propose` is the active
+   * span of OpenTelemetry.
+   */
   readonly traceparent?: string
   /**
    * The application version that the command needs. Default: 1. The call waits until that version or a higher one is in
@@ -46,6 +50,12 @@ const batchTarget = 'POST /v1/commands/batch'
 interface Gatherings {
   readonly plain: Gathering
   readonly keyed: Gathering
+}
+
+/** A tool that traces HTTP would give all commands of a shared request the trace of one of their callers. */
+function withTrace(options: ProposeOptions | undefined): ProposeOptions | undefined {
+  const traceparent = options?.traceparent ?? currentTrace()?.traceparent
+  return traceparent === undefined ? options : { ...options, traceparent }
 }
 
 export function createPropose(caller: Caller): (command: unknown, options?: ProposeOptions) => Promise<never> {
@@ -72,7 +82,8 @@ export function createPropose(caller: Caller): (command: unknown, options?: Prop
     const request = requestOf('propose', 'POST /v1/commands', toSend(options), places, ...body)
     return await caller.writeRequest<never>({ ...request, node: nodeFor(caller, options?.wait) }, options)
   }
-  return async (command, options) => {
+  return async (command, given) => {
+    const options = withTrace(given)
     const version = versionOf('propose', options)
     if (command instanceof Uint8Array) return await alone(options, new Uint8Array(command), 'application/octet-stream')
     const text = jsonOf(caller.json, command)

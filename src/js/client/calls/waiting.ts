@@ -32,7 +32,7 @@ export async function within<T>(promise: Promise<T>, timeoutMs: number, signal?:
 
 /** Settles like the promise, or rejects with the reason of the signal, which must not have aborted yet. */
 export function untilAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (signal === undefined) return promise
+  if (!signal) return promise
   return new Promise((resolve, reject) => {
     const abort = () => reject(signal.reason)
     signal.addEventListener('abort', abort, { once: true })
@@ -45,7 +45,7 @@ export async function untilAllAborted<T>(
   signals: readonly (AbortSignal | undefined)[],
   work: (signal: AbortSignal | undefined) => Promise<T>,
 ): Promise<T> {
-  if (signals.includes(undefined)) return await work(undefined)
+  if (signals.some((signal) => !signal)) return await work(undefined)
   const left = new Set(signals.filter((signal) => !signal?.aborted))
   if (left.size <= 1) return await work([...left][0] ?? signals[0])
   const all = new AbortController()

@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { until } from '../../../../../scripts/harness/until.ts'
 import type { FakeSidecar, Request } from '../../../../tools/cli/fake-sidecar.ts'
 import { failure, ok, place, problem, scene, timeOutAfter } from '../../../../tools/client/client-kit.ts'
+import { startTracing } from '../../../../tools/client/jobs/telemetry-kit.ts'
 
 const result = (value: unknown) => ({ ...place, result: value })
 const isBatch = ({ path }: Request) => path === '/v1/commands/batch'
@@ -35,6 +36,28 @@ test('calls with a key or a trace share a keyed batch, and the others share a pl
     [undefined, '2', '1\n4'],
     ['keyed', '2', 'k\t\t0\n\tt\t2\n"\\"q"\tu\t3'],
   ])
+})
+
+test('each command of a shared request has the trace of its own span, unless it names one', async (t) => {
+  const { client, sidecar } = await scene(t, echo)
+  const { ended, inSpan } = startTracing(t)
+  const all = [{ key: 'a' }, undefined, { key: 'c', traceparent: 't' }]
+  await Promise.all(all.map((options, at) => inSpan(`span ${at}`, () => client.propose(at, options))))
+  const [first, second] = ended
+    .toSorted((a, b) => a.name.localeCompare(b.name))
+    .map(({ traceId, spanId }) => `00-${traceId}-${spanId}-01`)
+  assert.deepEqual(
+    sidecar.requests.map(({ body }) => body),
+    [`a\t${first}\t0\n\t${second}\t1\nc\tt\t2`],
+  )
+})
+
+test('a null signal leaves no shared call behind whose failure would end the process', async (t) => {
+  const { client } = await scene(t, (request) => (isBatch(request) ? echo(request) : ok({ index: 7 })))
+  const signal = null as never
+  const proposed = await Promise.all(['a', 'b'].map((key, at) => client.propose(at, { key, signal })))
+  assert.deepEqual(proposed, [0, 1].map(result))
+  assert.deepEqual(await client.barrier({ signal }), { index: 7 })
 })
 
 test('a key or a trace that cannot stand in a line does not affect the other calls', async (t) => {
