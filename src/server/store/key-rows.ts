@@ -171,8 +171,8 @@ function readCommand(block: Block, row: number): KeyedCommand {
   return {
     key: text.slice(0, keyEnd),
     id: {
-      term: numbers[row * numbersInRow + numberColumn.term] as number,
       index: numbers[row * numbersInRow + numberColumn.index] as number,
+      term: numbers[row * numbersInRow + numberColumn.term] as number,
     },
     timestampMs: numbers[row * numbersInRow + numberColumn.timestampMs] as number,
     clusterTimeMs: numbers[row * numbersInRow + numberColumn.clusterTimeMs] as number,
