@@ -16,7 +16,7 @@ async function write() {
     const key = `${hostname()}/${startMs}`
     await raft.kv.set(key, 1, { timeoutMs: 20_000 }).then(
       () => print({ key, tookMs: Date.now() - startMs }),
-      (error) => print({ failure: error.message }),
+      (error) => print({ failure: error.message, tookMs: Date.now() - startMs }),
     )
     await delay(100)
   }
