@@ -50,7 +50,7 @@ export class ContainerWitness {
     const lines = await untilPasses(async () => {
       const all = linesOfClient(await this.#access.clientLog())
       assert.ok(Number(all.findLast(({ key }) => key)?.atMs) > nowMs, 'the client writes')
-      return all.filter((line) => !this.#isExcused(line))
+      return all.filter(({ atMs }) => this.#excused.every(({ fromMs, toMs }) => atMs < fromMs || atMs > toMs))
     })
     assert.deepEqual(
       lines.filter(({ failure }) => failure),
@@ -68,12 +68,6 @@ export class ContainerWitness {
     const longestMs = recent.reduce((longest, { tookMs = 0 }) => Math.max(longest, tookMs), 0)
     console.log(`  ${recent.length} more writes, of which the slowest took ${longestMs} ms`)
     this.#checkedMs = nowMs
-  }
-
-  /** A write that began in a restore may reach its timeout just after it. A later acknowledgement must hold. */
-  #isExcused({ atMs, tookMs = 0, failure }: Line): boolean {
-    const sinceMs = failure === undefined ? atMs : atMs - tookMs
-    return this.#excused.some(({ fromMs, toMs }) => atMs >= fromMs && sinceMs <= toMs)
   }
 
   /** Each node waits, and no write has succeeded since `lostMs`. Returns the advice of the first node. */
