@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testSeed } from '../../../scripts/harness/test-seed.ts'
+import { orInSoak } from '../../tools/variants.ts'
 import type { Member } from '../member.ts'
 import type { Profile } from '../profile.ts'
 import { calmProfile, Scene } from '../scene.ts'
@@ -120,7 +121,7 @@ const faults: Readonly<Record<string, (scene: Scene, preferred: Member) => () =>
   },
 }
 
-for (const [name, strike] of Object.entries(faults)) {
+for (const [name, strike] of Object.entries(faults).slice(0, orInSoak(1, undefined))) {
   test(`a preferred voter that ${name} whenever it has the leadership gets it ever more rarely`, () =>
     Scene.play(profileWith([2, 1, 1]), (scene) => {
       const [preferred, other] = scene.members as [Member, Member]

@@ -23,14 +23,18 @@ export const typescript: Language = {
   prepare: async () => [process.execPath, compiledPath('test/tools/languages/drivers/driver.ts')],
 }
 
-export const pythons = (['threads', 'asyncio'] as const).map(
-  (manner): Language => ({
+function python(manner: 'threads' | 'asyncio'): Language {
+  return {
     name: `python ${manner}`,
     whyNot: whyNoPython,
     env: pythonEnv,
     prepare: async () => ['python3', join(drivers, 'driver.py'), manner],
-  }),
-)
+  }
+}
+
+export const pythonThreads = python('threads')
+export const pythonAsyncio = python('asyncio')
+export const pythons = [pythonThreads, pythonAsyncio]
 
 export const go: Language = {
   name: 'go',

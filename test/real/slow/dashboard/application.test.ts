@@ -81,12 +81,14 @@ test('without a majority, the operator must choose the source, or accepts the an
   assert.deepEqual(seats.n1.sold, { D1: 'bob' })
 
   const index = await contest('D2')
-  await rowsOf(page, `The answers to command ${index} differ`).last().getByText('Accept…').click()
+  const askToAccept = (at: Page) =>
+    rowsOf(at, `The answers to command ${index} differ`).filter({ hasText: /^n3/ }).getByText('Accept…').click()
+  await askToAccept(page)
   // Another operator is quicker.
   const other = await openPage(t, `${cluster.get('n3').apiUrl}/#/application`)
-  await button(other, 'Accept…').last().click()
-  await button(other, 'Accept').click()
-  await sees(other, 'The answers of n3 are accepted.')
+  await askToAccept(other)
+  // The message goes away after a few seconds, so the test looks for it before the click.
+  await Promise.all([sees(other, 'The answers of n3 are accepted.'), button(other, 'Accept').click()])
   await untilStatus('n1', ({ machine }) => machine?.findings.length === 0)
   await button(page, 'Accept').click()
   await sees(page, 'Nothing was changed, because this difference of n3 has ended')

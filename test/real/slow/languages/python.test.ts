@@ -1,5 +1,7 @@
-import { pythons } from '../../../tools/languages/languages.ts'
+import { pythonAsyncio, pythonThreads } from '../../../tools/languages/languages.ts'
 import { quick } from '../../../tools/languages/scenarios/quick.ts'
+import { random } from '../../../tools/languages/scenarios/random.ts'
 import { runScenarios } from '../../../tools/languages/scene.ts'
 
-for (const python of pythons) runScenarios(python, quick)
+runScenarios(pythonThreads, quick)
+runScenarios(pythonAsyncio, { ...random, ...quick })

@@ -1,5 +1,8 @@
 import { typescript } from '../../../tools/languages/languages.ts'
 import { quick } from '../../../tools/languages/scenarios/quick.ts'
+import { random } from '../../../tools/languages/scenarios/random.ts'
+import { manyFailures } from '../../../tools/languages/scenarios/retention.ts'
 import { runScenarios } from '../../../tools/languages/scene.ts'
 
-runScenarios(typescript, quick)
+runScenarios(typescript, { ...random, ...quick })
+runScenarios(typescript, manyFailures)

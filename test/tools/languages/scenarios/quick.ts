@@ -3,7 +3,6 @@
 import { choices } from './choices.ts'
 import { commands } from './commands.ts'
 import { connections } from './connections.ts'
-import { deployments } from './deployments/deployments.ts'
 import { earlierGo } from './earlier-go.ts'
 import { fallbacks } from './fallbacks.ts'
 import { jobs } from './jobs.ts'
@@ -15,7 +14,6 @@ import { repeats } from './repeats.ts'
 import { replays } from './replays.ts'
 import { retention } from './retention.ts'
 import { room } from './room.ts'
-import { sagas } from './sagas.ts'
 import { steps } from './steps.ts'
 import { store } from './store.ts'
 import { together } from './together.ts'
@@ -23,9 +21,7 @@ import { versions } from './versions.ts'
 import { workers } from './workers.ts'
 
 export const quick = {
-  ...deployments,
   ...earlierGo,
-  ...sagas,
   ...connections,
   ...refusals,
   ...room,

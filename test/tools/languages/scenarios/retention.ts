@@ -6,7 +6,8 @@ import { createClient, JobError } from '../../../../src/js/client/client.ts'
 import { assertHas, type Scenarios } from '../scene.ts'
 import { hour } from './steps.ts'
 
-export const retention: Scenarios = {
+/** Run it alone, because it keeps its node busy. */
+export const manyFailures: Scenarios = {
   async 'a queue keeps more than 10,000 failed jobs, and retryAll takes them all'(s) {
     const { attempt } = await s.running()
     attempt.end('fail', { message: 'the oldest', retryIn: 'never' })
@@ -30,7 +31,9 @@ export const retention: Scenarios = {
     assertHas(await s.queue('retryAll', { filter: {} }), { count: 10_001 })
     await s.ask(`queues/${s.name}`, 'DELETE')
   },
+}
 
+export const retention: Scenarios = {
   async 'a result stays for its keep in a crowded store, which refuses a new job instead'(s) {
     const cluster = await s.startCluster({ size: 1, env: () => ({ MAX_STORE_BYTES: '160000' }) })
     await Promise.all([cluster.serve(), s.start()])
