@@ -9,7 +9,7 @@ import { findProblems } from '../../../../src/server/node/status/diagnosis.ts'
 import { fullDisk } from '../../../tools/api/problems.ts'
 import { startApi } from '../../../tools/api/running-api.ts'
 import { skip } from '../../../tools/dashboard/browser.ts'
-import { rowsOf, sees, show, usePages } from '../../../tools/dashboard/pages.ts'
+import { assertFlawless, rowsOf, sees, show, usePages } from '../../../tools/dashboard/pages.ts'
 import {
   member,
   nodeStatus,
@@ -76,6 +76,9 @@ test('without a majority, every view says that its data may be old', { skip }, a
       await warning.waitFor()
     }
   }
+  await show(page, 'locks')
+  await page.getByRole('link', { name: 'See the cluster' }).waitFor()
+  await assertFlawless(page)
   node.status = () => nodeStatus()
   await warning.waitFor({ state: 'detached' })
 })
