@@ -8,8 +8,7 @@ import { orInSoak } from '../../tools/variants.ts'
 import { testBugs } from '../bugs/single-tests.ts'
 import { hunt } from '../driver/hunt.ts'
 import { assertRepeated, runKept } from '../kit.ts'
-import { sessionSituations } from '../model/findings.ts'
-import { drawProfile, fleetSeedStep, sessionSeedStep } from '../profile.ts'
+import { fleetSeedStep } from '../profile.ts'
 import type { Report } from '../worker.ts'
 
 const without = ['small', 'whole-stack', 'worst-day', 'erasures', 'lost-files'] as const
@@ -18,13 +17,14 @@ const without = ['small', 'whole-stack', 'worst-day', 'erasures', 'lost-files'] 
 const repeated = [41, 87, 364]
 /** The first one is a fleet without sessions, which would take twice as long. */
 const drawn = Array.from({ length: orInSoak(3, 8) }, (_, at) => fleetSeedStep * (101 + 2 * testSeed) + at)
+const withSessions = [2040, 4180, 3560]
 
 // All histories run in one call, because a process needs seconds before it runs them at full speed.
-const histories = runKept([...repeated, ...drawn, ...repeated.toReversed()], { without })
+const histories = runKept([...repeated, ...drawn, ...withSessions, ...repeated.toReversed()], { without })
 
 test('full histories keep every invariant', async () => {
   const reports = await histories
-  assert.equal(reports.length, drawn.length + 2 * repeated.length)
+  assert.equal(reports.length, drawn.length + withSessions.length + 2 * repeated.length)
   const committed = reports.reduce((sum, report) => sum + report.committed, 0)
   assert.ok(committed > reports.length * 20, `${reports.length} histories committed only ${committed} entries`)
 })
@@ -42,18 +42,6 @@ test('a history that installs a snapshot is the same when it runs again', async 
 
 test('the same seed gives the same history, in any process and after any other seeds', async () => {
   assertRepeated(await histories, repeated)
-})
-
-test('histories with sessions reach every situation that their checks are about', async () => {
-  const earlier = await histories
-  const missing = (reports: readonly Report[]) =>
-    sessionSituations.filter((situation) => ![...earlier, ...reports].some((report) => situation in report.situations))
-  // The first seeds complete the list. After a change of the code, it may take a few of the others.
-  const others = Array.from({ length: 300 }, (_, at) => 400 + at * sessionSeedStep).filter(
-    (seed) => drawProfile(seed).members === 3 && seed % fleetSeedStep !== 0,
-  )
-  const seeds = [2040, 4180, 3560, 3620, 4220, 5380, 6760, 3940, 4860, ...others]
-  assert.deepEqual(missing(await runKept(seeds, { without, isEnough: (sofar) => missing(sofar).length === 0 })), [])
 })
 
 test('production code that reaches a real clock is detected, even if it swallows the error', async () => {

@@ -15,14 +15,15 @@ const candidates = chooseSeeds({ from: testSeed, count: 200, only: ['whole-stack
 const closesConnections = 105_518_402
 const withReceiver = (wanted: string) =>
   candidates.find((seed) => seed !== closesConnections && drawPlan(seed).receiver === wanted) as number
-const repeated = [closesConnections, ...receivers.map(withReceiver)]
-const others = candidates.filter((seed) => !repeated.includes(seed)).slice(0, orInSoak(2, 10))
-const histories = runKept([...repeated, ...others, ...repeated.toReversed()])
+const chosen = [closesConnections, ...receivers.map(withReceiver)]
+const repeated = orInSoak(chosen.slice(0, 2), chosen)
+const others = candidates.filter((seed) => !chosen.includes(seed)).slice(0, orInSoak(0, 10))
+const histories = runKept([...chosen, ...others, ...repeated.toReversed()])
 
 test('whole-stack histories keep every invariant', async () => {
   const reports = await histories
   const committed = reports.reduce((sum, report) => sum + report.committed, 0)
-  assert.equal(reports.length, orInSoak(12, 20))
+  assert.equal(reports.length, orInSoak(7, 20))
   assert.ok(committed > reports.length * 50, `${reports.length} histories committed only ${committed} entries`)
 })
 

@@ -1,11 +1,12 @@
 // Users upgrade their nodes first, so each client of the previous release must work with this node. The clients and
 // their drivers come from the history.
 
+import { orInSoak } from '../../../tools/variants.ts'
 import assert from 'node:assert/strict'
 import { commitOfRelease, previousRelease, whyNoPreviousRelease } from '../../../../scripts/harness/previous-release.ts'
 import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
 import { prepareEarlierDriver } from '../../../tools/languages/earlier-driver.ts'
-import { go, pythons, typescript } from '../../../tools/languages/languages.ts'
+import { go, pythonAsyncio, pythons, typescript } from '../../../tools/languages/languages.ts'
 import { hour, runStep, savedStep, suspend } from '../../../tools/languages/scenarios/steps.ts'
 import { assertHas, runScenarios, type Scenarios } from '../../../tools/languages/scene.ts'
 
@@ -72,7 +73,7 @@ const scenarios: Scenarios = {
   },
 }
 
-for (const language of [typescript, ...pythons, go]) {
+for (const language of [typescript, ...orInSoak([pythonAsyncio], pythons), go]) {
   const whyNot = () => whyNoPreviousRelease() || language.whyNot()
   const prepare = (directory: string) => prepareEarlierDriver(language, commitOfRelease(previousRelease), directory)
   runScenarios({ ...language, whyNot, prepare }, scenarios)

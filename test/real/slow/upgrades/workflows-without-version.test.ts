@@ -1,13 +1,14 @@
 // A workflow that a library of release 0.12 has begun without a version finishes on its path, or is held until its
 // remedy is deployed. No worker here is given a version, except as that remedy.
 
+import { orInSoak } from '../../../tools/variants.ts'
 import assert from 'node:assert/strict'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { commitOfRelease } from '../../../../scripts/harness/previous-release.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { prepareEarlierDriver } from '../../../tools/languages/earlier-driver.ts'
-import { go, pythons, typescript } from '../../../tools/languages/languages.ts'
+import { go, pythonAsyncio, pythons, typescript } from '../../../tools/languages/languages.ts'
 import { Driver, type Fields, type Scope } from '../../../tools/languages/protocol.ts'
 import { assertHeld, failStep, hour, runStep, savedStep, suspend } from '../../../tools/languages/scenarios/steps.ts'
 import { inBranches } from '../../../tools/languages/scenarios/together.ts'
@@ -161,7 +162,7 @@ function siteOf(s: Scene, old: Scene): Site {
   }
 }
 
-for (const language of [typescript, ...pythons, go]) {
+for (const language of [typescript, ...orInSoak([pythonAsyncio], pythons), go]) {
   let oldCommand: readonly [string, ...string[]]
   async function prepare(directory: string) {
     await mkdir(join(directory, 'old'))

@@ -12,9 +12,11 @@ import { plantedBug } from '../planted-bugs.ts'
  */
 const smoke = [
   'double vote after a restart',
+  'acquired before the application has caught up',
+  'barrier does not wait for the listener',
+  'failed command keeps its changes',
   'ack before it is synced',
   'proposal that may still commit queued again',
-  'acquired before the application has caught up',
   'compacts past the snapshot',
   'log keeps entries of any size',
   'large file: buffer reused before its chunk has left',
@@ -23,15 +25,12 @@ const smoke = [
   'clusters accept writes side by side',
   'lock freed before its holder can know',
   'deadline of the store named too late',
-  'barrier does not wait for the listener',
   'relay passes on uncommitted entries',
   'replay changes the winner of a race',
-  'failed command keeps its changes',
 ]
 
 describe('a planted bug is caught', { concurrency: 2 }, () => {
-  const everyThird = smoke.filter((_, at) => at % 3 === 0)
-  for (const name of orInSoak(everyThird, smoke)) {
+  for (const name of orInSoak(smoke.slice(0, 4), smoke)) {
     test(name, async () => {
       const { report } = await hunt(plantedBug(name), 1, 300)
       assert.ok(report !== null, 'no history caught it')

@@ -1,0 +1,2 @@
+import '../../../tools/all-variants.ts'
+import '../../slow/upgrades/old-clients.test.ts'

@@ -1,0 +1,2 @@
+import '../../../tools/all-variants.ts'
+import '../../long/languages/python.test.ts'
