@@ -1,6 +1,7 @@
 // With the examples of systemd/, HAProxy, nginx and Caddy follow the leader of a real cluster through its faults.
 // ../quiet/routing.test.ts checks that planned changes fail no request.
 
+import { orInSoak } from '../../../tools/variants.ts'
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { leaderFaults, whyNotAllProxies } from '../../../../scripts/harness/routed-cluster.ts'
@@ -24,7 +25,8 @@ test('each proxy sends writes to the application of the leader', { skip: whyNotA
     'the machine is killed': async (_: unknown, { id }: Machine) =>
       machines.kill(id).then(() => () => machines.start(id)),
   }
-  for (const [what, disturb] of Object.entries(faults))
+  const chosen = orInSoak(/cut off|application is frozen|machine is killed/, /./)
+  for (const [what, disturb] of Object.entries(faults).filter(([what]) => chosen.test(what)))
     await t.test(`they reach the next leader after ${what}`, async () => {
       for (const writers of all) await writers.followTheLeader()
       const former = await machines.leader()

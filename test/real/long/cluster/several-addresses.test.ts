@@ -74,9 +74,7 @@ function collect<Item>(items: AsyncIterable<Item>, pick: (item: Item) => unknown
 
 const aborted = (signal: AbortSignal) => until('the signal to abort', () => signal.aborted)
 
-const { frozen: _, ...withoutFreeze } = faults
-
-for (const [name, fault] of Object.entries(orInSoak(withoutFreeze, faults))) {
+for (const [name, fault] of Object.entries(orInSoak({ 'cut off': faults['cut off'] }, faults))) {
   test(`calls take effect once and in order, and watches miss nothing, when the leader in use is ${name}`, async (t) => {
     const scene = await start(t, 'leader')
     const { client, rival, cluster, victim } = scene
@@ -116,9 +114,11 @@ for (const [name, fault] of Object.entries(orInSoak(withoutFreeze, faults))) {
   })
 
   test(`a session is lost in time, and work continues in a new one, when its node is ${name}`, async (t) => {
+    const [faulty, over] = [deferred(), deferred()]
+    // After a failure, the open work would keep the clients and this process alive.
+    t.after(() => [faulty, over].map(({ resolve }) => resolve()))
     const scene = await start(t, 'follower')
     const { client, rival } = scene
-    const [faulty, over] = [deferred(), deferred()]
     const options = { stopOnSignals: false }
     const signals = new Map<string, AbortSignal>()
     const first = await client.session(patient)
