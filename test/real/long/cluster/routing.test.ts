@@ -1,7 +1,6 @@
 // With the examples of systemd/, HAProxy, nginx and Caddy follow the leader of a real cluster through its faults.
 // ../quiet/routing.test.ts checks that planned changes fail no request.
 
-import { orInSoak } from '../../../tools/variants.ts'
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { leaderFaults, whyNotAllProxies } from '../../../../scripts/harness/routed-cluster.ts'
@@ -9,6 +8,7 @@ import { until } from '../../../../scripts/harness/until.ts'
 import { type Machine, settled, startRoutedMachines } from '../../../tools/cluster/machines.ts'
 import { faultsOf } from '../../../tools/cluster/verdict.ts'
 import { post, Writers } from '../../../tools/cluster/writers.ts'
+import { orInSoak } from '../../../tools/variants.ts'
 
 /** A client gives up on a frozen application after this time, and sends the write again. */
 const timeoutMs = 3000

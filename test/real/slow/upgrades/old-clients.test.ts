@@ -1,7 +1,6 @@
 // Users upgrade their nodes first, so each client of the previous release must work with this node. The clients and
 // their drivers come from the history.
 
-import { orInSoak } from '../../../tools/variants.ts'
 import assert from 'node:assert/strict'
 import { commitOfRelease, previousRelease, whyNoPreviousRelease } from '../../../../scripts/harness/previous-release.ts'
 import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
@@ -9,6 +8,7 @@ import { prepareEarlierDriver } from '../../../tools/languages/earlier-driver.ts
 import { go, pythonAsyncio, pythons, typescript } from '../../../tools/languages/languages.ts'
 import { hour, runStep, savedStep, suspend } from '../../../tools/languages/scenarios/steps.ts'
 import { assertHas, runScenarios, type Scenarios } from '../../../tools/languages/scene.ts'
+import { orInSoak } from '../../../tools/variants.ts'
 
 const scenarios: Scenarios = {
   async 'the previous release writes keys, and gets the reason of a refusal'(s) {

@@ -1,7 +1,6 @@
 // A workflow that a library of release 0.12 has begun without a version finishes on its path, or is held until its
 // remedy is deployed. No worker here is given a version, except as that remedy.
 
-import { orInSoak } from '../../../tools/variants.ts'
 import assert from 'node:assert/strict'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -14,6 +13,7 @@ import { assertHeld, failStep, hour, runStep, savedStep, suspend } from '../../.
 import { inBranches } from '../../../tools/languages/scenarios/together.ts'
 import { assertHas, runScenarios, Scene } from '../../../tools/languages/scene.ts'
 import { whyNoOldRelease } from '../../../tools/upgrades/releases.ts'
+import { orInSoak } from '../../../tools/variants.ts'
 
 interface Site {
   /** Replaces the worker by one of the old or the new library, and returns the next run of the job `a`. */
