@@ -71,4 +71,6 @@ const machine = await defineMachine({
     },
   },
 }).start({ port: Number(PORT) })
+// On a busy machine, the other nodes may need longer to start than a watch waits.
+await machine.read(() => null, { timeoutMs: 120_000 })
 for await (const state of machine.watch((state, { version }) => ({ ...state, version }))) save(state)`)
