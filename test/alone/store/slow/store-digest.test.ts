@@ -15,7 +15,6 @@ import { Random } from '../../../tools/random.ts'
 import { DrivenStore } from '../../../tools/store/driven-store.ts'
 import { randomCommand, withOddValue } from '../../../tools/store/random-commands.ts'
 import { change, commandOf, linesOf, storeFrom, textOf } from '../../../tools/store/store-kit.ts'
-import { orInSoak } from '../../../tools/variants.ts'
 
 const digestOf = (store: Pick<Store, 'copy'>) => digestOfStore(store.copy(), async () => {})
 
@@ -103,7 +102,7 @@ test('another digit in any kind of line of a snapshot gives another digest', asy
   const changedKinds = new Set<string>()
   const allKinds = new Set<string>()
   // Some kinds of line are rare, and have a digit that can change in few stores.
-  for (let seed = 1; seed <= orInSoak(3, 12) || (seed <= 200 && changedKinds.size < allKinds.size); seed++) {
+  for (let seed = 1; seed <= 12 || (seed <= 200 && changedKinds.size < allKinds.size); seed++) {
     const { store, index } = randomStore(seed)
     const text = await textOf(store)
     const digest = await digestOf(store)
