@@ -9,6 +9,7 @@ import { plantedBug } from '../planted-bugs.ts'
 /**
  * A different part of the simulator catches each of these bugs. Add only bugs that one of a few histories shows. The
  * search then finds them whatever a change of the code does to the histories, so it needs no recorded seed.
+ * CI runs the first four.
  */
 const smoke = [
   'double vote after a restart',
