@@ -16,8 +16,8 @@ const without = ['small', 'whole-stack', 'worst-day', 'erasures', 'lost-files'] 
 /** Seeds that run twice, in any process and after any other seeds. The last one has sessions. */
 const repeated = [41, 87, 364]
 /** The first one is a fleet without sessions, which would take twice as long. */
-const drawn = Array.from({ length: orInSoak(3, 8) }, (_, at) => fleetSeedStep * (101 + 2 * testSeed) + at)
-const withSessions = [2040, 4180, 3560]
+const drawn = Array.from({ length: orInSoak(2, 8) }, (_, at) => fleetSeedStep * (101 + 2 * testSeed) + at)
+const withSessions = orInSoak([2040], [2040, 4180, 3560])
 
 // All histories run in one call, because a process needs seconds before it runs them at full speed.
 const histories = runKept([...repeated, ...drawn, ...withSessions, ...repeated.toReversed()], { without })

@@ -11,7 +11,8 @@ export interface Printed {
 }
 
 /** Runs `raft-sidecar ...args` with the environment of this sidecar. */
-export function command({ env }: SidecarProcess, ...args: readonly string[]): Promise<Printed> {
+export function command(sidecar: SidecarProcess, ...args: readonly string[]): Promise<Printed> {
+  const env = { NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE, ...sidecar.env }
   return new Promise((resolve, reject) => {
     const child = execFile(process.execPath, [sidecarProgram, ...args], { env }, (failure, out, error) => {
       if (child.exitCode === null) reject(failure ?? new Error(`${args.join(' ')} was ended by a signal`))

@@ -65,6 +65,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     slowDisks: 'b',
     budget: [once('a', 'propose'), once('bc', 'read'), once('c', 'timeout')],
     maxStates: 1_700_000,
+    isOnlyInSoak: true,
     finds: { 'read ignores the told index': staleRead },
   },
   'a crash, a torn save or a reboot during an election': {
@@ -146,6 +147,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     start: [...ledBy('abc'), ['a', 'copy'], ['b', 'copy']],
     budget: [once('a', 'propose'), once('ab', 'revert'), once('a', 'reconnect b'), once('c', 'timeout')],
     maxStates: 2_900_000,
+    isOnlyInSoak: true,
     finds: { 'bare majority wins after a boot': leaderLacks, 'node confirmed without the told entries': powerCut },
   },
   'from two voters to three': {
@@ -211,6 +213,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     ...three,
     budget: [once('a', 'demote a', 'remove c'), once('ab', 'read'), once('bc', 'timeout')],
     maxStates: 1_600_000,
+    isOnlyInSoak: true,
     finds: { 'read answered without a round': staleRead },
   },
   'an election between three voters and four': {

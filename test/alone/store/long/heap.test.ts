@@ -416,8 +416,11 @@ async function heapPerByte(held: Store[]): Promise<number> {
 /** These rows are nearly all overhead. So, as in CI, the alphabet with the most memory per counted byte is enough. */
 const hasLittleText =
   /^(small|running|results|keys with|short values|kept data|groups|stopping|unique|parents|children|links|schedules)|^jobs (that|at|with hundreds|whose|of)/
+/** Each of these rows needs many entries for a few counted bytes. */
+const isSlowToFill = /^(groups that|stopping|links|short values|small waiting)|`expires`|a long label/
 
 for (const what of Object.keys(rows) as (keyof typeof rows)[]) {
+  if (orInSoak(isSlowToFill.test(what), false)) continue
   test(`${what} take no more heap than the stated factor allows`, async (t) => {
     for (const [name, alphabet] of Object.entries(alphabets)) {
       if (orInSoak(true, hasLittleText.test(what)) && !name.includes('apostrophe')) continue

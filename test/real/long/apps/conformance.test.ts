@@ -25,6 +25,7 @@ import {
 } from '../../../tools/apps/example-app.ts'
 import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
 import { runAt, runCheckHooks } from '../../../tools/cli/command-line.ts'
+import { orInSoak } from '../../../tools/variants.ts'
 
 const secret = `whsec_${Buffer.from('the secret of the conformance test').toString('base64')}`
 
@@ -1020,7 +1021,9 @@ describe('conformance', () => {
     )
   })
 
-  for (const [what, [check, sentence, apps]] of Object.entries(wrong)) {
+  const allFaults = Object.entries(wrong)
+  const oneForEachCheck = [...new Map(allFaults.map((fault) => [fault[1][0], fault])).values()]
+  for (const [what, [check, sentence, apps]] of orInSoak(oneForEachCheck, allFaults)) {
     it(`fails ${check} alone for an application that ${what}`, async (t) => {
       // One application hangs on purpose, and the test waits for the time-out. The others get a long one, so that none
       // times out on a busy machine.
@@ -1175,7 +1178,7 @@ describe('odd JSON', () => {
 })
 
 describe('a text that a database refuses', () => {
-  for (const refused of [/\0/, /\ud83d/u, /\ude00/u, /\u{1f600}/u, /'/, /^.{3000}/]) {
+  for (const refused of [/\0/, /^.{3000}/, ...orInSoak([], [/\ud83d/u, /\ude00/u, /\u{1f600}/u, /'/])]) {
     it(`is found in a nested field of the user's command: ${refused}`, async (t) => {
       const app = new (class extends ExampleApp {
         override apply(batch: DeliveredBatch | null): Answer {

@@ -14,6 +14,7 @@ import { version } from '../../../../src/common/package.ts'
 import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
 import { firstExample, followFirstExample, installingCommands } from '../../../tools/cluster/first-example.ts'
 import { startDev, type } from '../../../tools/cluster/terminals.ts'
+import { orInSoak } from '../../../tools/variants.ts'
 
 const run = promisify(execFile)
 const releases = join(project, 'node_modules/.cache/npm')
@@ -81,6 +82,8 @@ describe('the package', { skip }, () => {
       assert.equal(checksums.size, 1)
     })
   }
+
+  if (orInSoak(true, false)) return
 
   it('installs from a git URL with the flag that the manual names for npm 12', async (t) => {
     const folder = await temporaryDirectory(t)

@@ -25,7 +25,7 @@ test('each proxy sends writes to the application of the leader', { skip: whyNotA
     'the machine is killed': async (_: unknown, { id }: Machine) =>
       machines.kill(id).then(() => () => machines.start(id)),
   }
-  const chosen = orInSoak(/cut off|application is frozen|machine is killed/, /./)
+  const chosen = orInSoak(/cut off/, /./)
   for (const [what, disturb] of Object.entries(faults).filter(([what]) => chosen.test(what)))
     await t.test(`they reach the next leader after ${what}`, async () => {
       for (const writers of all) await writers.followTheLeader()

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { orInSoak } from '../../../tools/variants.ts'
 import { type Plot, runPlot } from '../history.ts'
 
 /** Returns how often the checker has demanded a problem. */
@@ -20,8 +21,11 @@ async function run(plot: Partial<Plot>) {
 
 const plots: Readonly<Record<string, Partial<Plot>>> = {
   'applications that print a warning before their results': { seed: 3, faults: [['noisy-application', 'all']] },
-  'a follower whose forwarded writes vanish': { faults: [['black-hole', 'other']] },
   'workers that hang': { members: 1, faults: [['hanging-workers', 'all']] },
+  'a node that is down': { faults: [['dead-node', 'other']] },
+}
+const morePlots: typeof plots = {
+  'a follower whose forwarded writes vanish': { faults: [['black-hole', 'other']] },
   'failing commands on a node that also keeps crashing': {
     seed: 634_681_674,
     receiver: 'none',
@@ -31,11 +35,10 @@ const plots: Readonly<Record<string, Partial<Plot>>> = {
       ['crashing-node', 'other'],
     ],
   },
-  'a node that is down': { faults: [['dead-node', 'other']] },
   'a listener that is down': { receiver: 'listener', faults: [['dead-application', 'other']] },
   'an instance whose results differ': { faults: [['wrong-application', 'leader']] },
 }
-for (const [name, plot] of Object.entries(plots))
+for (const [name, plot] of Object.entries({ ...plots, ...orInSoak({}, morePlots) }))
   test(`the status shows ${name}, and is clean after healing`, async () => {
     assert.ok((await play(plot)) > 0, 'the users have not noticed the fault')
   })
@@ -70,6 +73,7 @@ test('the warning about commands that a listener has really missed on a full dis
   assert.ok(excuses.includes('listener gap'), 'the listener has missed nothing')
 })
 
-test('ten minutes of load without a fault give no warning', async () => {
-  assert.equal(await play({ calmMs: 600_000 }), 0)
+const calmMinutes = orInSoak(2, 10)
+test(`${calmMinutes} minutes of load without a fault give no warning`, async () => {
+  assert.equal(await play({ calmMs: calmMinutes * 60_000 }), 0)
 })

@@ -13,6 +13,7 @@ import type { Command } from '../../../../../scripts/harness/subprocess.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { printedBlocks, RecipeCluster } from '../../../../tools/apps/recipes/recipe-cluster.ts'
 import { whyNoGo, whyNoPython } from '../../../../tools/apps/service-process.ts'
+import { orInSoak } from '../../../../tools/variants.ts'
 import { HoldingProxy } from './holding-proxy.ts'
 
 async function preparePython(): Promise<Command> {
@@ -55,10 +56,12 @@ async function sell(cluster: RecipeCluster, seat: string): Promise<number> {
   return index
 }
 
-for (const [language, skip, prepare] of [
+const languages = [
   ['Python', whyNoPython(), preparePython],
   ['Go', whyNoGo(), prepareGo],
-] as const) {
+] as const
+
+for (const [language, skip, prepare] of languages) {
   describe(`the recipe for timers and an outbox in ${language}`, { skip }, () => {
     let directory: string
     let command: Command
@@ -87,6 +90,8 @@ for (const [language, skip, prepare] of [
       await untilMail(cluster, 'A1 is paid')
       assert.equal((await mailsOf(cluster)).length, 2)
     })
+
+    if (orInSoak(language !== 'Python', false)) return
 
     it('writes only when a timer is due, and runs due timers in order before a command', async (t) => {
       const { cluster, proxy } = await startOne(t)

@@ -1,0 +1,2 @@
+import '../../../tools/all-variants.ts'
+import '../../long/quiet/python.test.ts'

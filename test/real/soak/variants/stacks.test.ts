@@ -1,0 +1,2 @@
+import '../../../tools/all-variants.ts'
+import '../../slow/apps/stacks/stacks.test.ts'

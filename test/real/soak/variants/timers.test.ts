@@ -1,0 +1,2 @@
+import '../../../tools/all-variants.ts'
+import '../../long/apps/recipes/timers.test.ts'
