@@ -23,7 +23,6 @@ jobs:
           - systemd
           - faults-listener
           - faults-machine
-          - faults-handwritten
           - newest
           - slow
           - long

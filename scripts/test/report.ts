@@ -151,7 +151,8 @@ export class Report {
     const titles = [...this.#titles.slice(0, nesting), name]
     const filesOfProcess = this.#programs.get(name)
     const files = filesOfProcess ?? titles.slice(0, 1)
-    const replay = `TEST_SEED=${this.#seed} npm test -- ${files.join(' ')}`
+    const variants = process.env.ALL_VARIANTS === 'true' ? ' ALL_VARIANTS=true' : ''
+    const replay = `TEST_SEED=${this.#seed}${variants} npm test -- ${files.join(' ')}`
     this.#replays.add(replay)
     const heading = filesOfProcess === undefined ? titles.join(' › ') : `the process of ${someOf(files)}`
     if (error.failureType === 'cancelledByParent') return `✖ ${heading}: ${error.message}\n`

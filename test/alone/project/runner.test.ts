@@ -22,6 +22,11 @@ test('--random chooses the tests that import the seed, also through a tool', () 
   assert.deepEqual(chooseFiles([...random, 'test/alone/project/places.test.ts'], ['--random']).files, random)
 })
 
+test('--soak chooses its folders, and the tests that leave variants to it', () => {
+  const chosen = ['test/sim/soak/situations.test.ts', 'test/sim/long/histories.test.ts']
+  assert.deepEqual(chooseFiles([...chosen, 'test/sim/slow/seeds.test.ts'], ['--soak']).files, chosen)
+})
+
 test('the runner refuses in one line a word that matches no file, and Windows', async () => {
   const runner = await compileText('runner', "import './scripts/test.ts'")
   const refusalOf = (...args: string[]) => {

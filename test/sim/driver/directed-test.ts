@@ -66,7 +66,8 @@ function outcomeWithoutBug(file: string, name: string, pattern: string): Promise
  */
 export async function outcomeOf(program: string, title: string, namePattern: string): Promise<Outcome> {
   // With this variable, a process reports to a test runner and ignores the reporter.
-  const { NODE_TEST_CONTEXT: _, NODE_EXTRA_CA_CERTS: __, ...env } = process.env
+  const { NODE_TEST_CONTEXT: _, NODE_EXTRA_CA_CERTS: __, ...inherited } = process.env
+  const env = { ...inherited, ALL_VARIANTS: 'true' }
   const flags = ['--test-reporter=tap', `--test-name-pattern=${namePattern}`]
   const child = spawn(process.execPath, [...flags, program], { env, stdio: ['pipe', 'pipe', 'ignore'] })
   let ended: Outcome | undefined

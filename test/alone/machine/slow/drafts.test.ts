@@ -9,6 +9,7 @@ import { readStateInPieces } from '../../../../src/js/machine/snapshots/piece-re
 import { readState } from '../../../../src/js/machine/snapshots/state-reader.ts'
 import { writeState } from '../../../../src/js/machine/snapshots/state-writer.ts'
 import { Random } from '../../../sim/world/random.ts'
+import { orInSoak } from '../../../tools/variants.ts'
 import { RandomCommand } from '../random-commands.ts'
 
 const commandsPerRun = 100
@@ -55,7 +56,7 @@ function compare(seed: number, counts: Record<string, number>): void {
 
 it('random commands act on drafts as on a clone, update the hash, and change no snapshot that has begun', () => {
   const first = Number(process.env.SEED ?? testSeed)
-  const runs = Number(process.env.RUNS ?? 80)
+  const runs = Number(process.env.RUNS ?? orInSoak(25, 80))
   const counts = { committed: 0, thrown: 0, refused: 0 }
   for (let seed = first; seed < first + runs; seed++) {
     try {

@@ -11,6 +11,7 @@ import {
   whyNoPreviousRelease,
 } from '../../../../scripts/harness/previous-release.ts'
 import { namedReleases } from '../../../../scripts/release/list.ts'
+import { soakTest } from '../../../tools/variants.ts'
 
 const skip = whyNoPreviousRelease()
 const output = (program: string, ...words: string[]) => execFileSync(program, words, { encoding: 'utf8' })
@@ -20,7 +21,7 @@ test('the commit of each listed release has its version', { skip }, () => {
     assert.equal(JSON.parse(output('git', 'show', `${commitOfRelease(version)}:package.json`)).version, version)
 })
 
-test('callers at the same time and later get one build of a commit, however they name it', { skip }, async () => {
+soakTest('callers at the same time and later get one build of a commit, however they name it', { skip }, async () => {
   const commit = commitOfRelease(previousRelease)
   const [release, other] = await Promise.all([buildPreviousRelease(commit), buildPreviousRelease(commit.slice(0, 9))])
   assert.deepEqual(other, release)

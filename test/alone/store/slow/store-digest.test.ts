@@ -15,6 +15,7 @@ import { Random } from '../../../tools/random.ts'
 import { DrivenStore } from '../../../tools/store/driven-store.ts'
 import { randomCommand, withOddValue } from '../../../tools/store/random-commands.ts'
 import { change, commandOf, linesOf, storeFrom, textOf } from '../../../tools/store/store-kit.ts'
+import { soakTest } from '../../../tools/variants.ts'
 
 const digestOf = (store: Pick<Store, 'copy'>) => digestOfStore(store.copy(), async () => {})
 
@@ -98,7 +99,7 @@ test('the order of keys, schedules and fields does not count', async () => {
   }
 })
 
-test('another digit in any kind of line of a snapshot gives another digest', async () => {
+soakTest('another digit in any kind of line of a snapshot gives another digest', async () => {
   const changedKinds = new Set<string>()
   const allKinds = new Set<string>()
   // Some kinds of line are rare, and have a digit that can change in few stores.

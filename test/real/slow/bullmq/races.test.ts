@@ -12,6 +12,7 @@ import { useSidecar } from '../../../../src/js/bullmq/bullmq.ts'
 import { type Client, createClient } from '../../../../src/js/client/client.ts'
 import { Transactions } from '../../../../src/js/client/transactions.ts'
 import type { Orders } from '../../../tools/bullmq/programs/rival.ts'
+import { soakTest } from '../../../tools/variants.ts'
 
 const hourMs = 3_600_000
 const options = { connection: {} }
@@ -381,37 +382,40 @@ test('an unchanged upsert ends although a worker moves the scheduler on before e
   assert.deepEqual([writes, id], [1, `repeat:beat:${(await queue.getJobScheduler('beat'))?.next}`])
 })
 
-test('a scheduler keeps one chain while processes upsert it, and while workers and sidecars are killed', async (t) => {
-  const { name, queue } = open(t)
-  const timing = { every: 50 }
-  const workers: Rival[] = []
-  t.after(() => Promise.all(workers.map((worker) => worker.kill())))
-  const completed = () => workers.flatMap((worker) => worker.completed)
-  async function seeRuns(): Promise<void> {
-    const wanted = completed().length + 5
-    await until('further runs', () => completed().length >= wanted)
-  }
-  const startWorker = (url: string) => workers[workers.push(new Rival(url)) - 1]?.order('work', name)
-  await Promise.all(urls.slice(1).map(startWorker))
-  await rivals[0]?.order('upsert', name, timing)
-  for (let round = 0; round < 2; round++) {
-    await race((rival) => rival.order('upsert', name, timing))
-    await seeRuns()
-    const { id } = await cluster.leader()
-    await Promise.all([workers[round]?.kill(), cluster.kill(id)])
-    cluster.start(id)
-    await startWorker(urls[round] as string)
-    await seeRuns()
-  }
-  await queue.pause()
-  await until('the running jobs to end', async () => (await queue.getActiveCount()) === 0)
-  assert.deepEqual(completed().sort(), [...new Set(completed())].sort())
-  const next = `repeat:beat:${(await queue.getJobScheduler('beat'))?.next}`
-  await until('the next run to be due', async () => (await queue.getDelayedCount()) === 0)
-  const unstarted = await queue.getWaiting()
-  assert.equal(await queue.getJobState(next), 'waiting')
-  assert.deepEqual(
-    unstarted.filter(({ id = '' }) => id > next),
-    [],
-  )
-})
+soakTest(
+  'a scheduler keeps one chain while processes upsert it, and while workers and sidecars are killed',
+  async (t) => {
+    const { name, queue } = open(t)
+    const timing = { every: 50 }
+    const workers: Rival[] = []
+    t.after(() => Promise.all(workers.map((worker) => worker.kill())))
+    const completed = () => workers.flatMap((worker) => worker.completed)
+    async function seeRuns(): Promise<void> {
+      const wanted = completed().length + 5
+      await until('further runs', () => completed().length >= wanted)
+    }
+    const startWorker = (url: string) => workers[workers.push(new Rival(url)) - 1]?.order('work', name)
+    await Promise.all(urls.slice(1).map(startWorker))
+    await rivals[0]?.order('upsert', name, timing)
+    for (let round = 0; round < 2; round++) {
+      await race((rival) => rival.order('upsert', name, timing))
+      await seeRuns()
+      const { id } = await cluster.leader()
+      await Promise.all([workers[round]?.kill(), cluster.kill(id)])
+      cluster.start(id)
+      await startWorker(urls[round] as string)
+      await seeRuns()
+    }
+    await queue.pause()
+    await until('the running jobs to end', async () => (await queue.getActiveCount()) === 0)
+    assert.deepEqual(completed().sort(), [...new Set(completed())].sort())
+    const next = `repeat:beat:${(await queue.getJobScheduler('beat'))?.next}`
+    await until('the next run to be due', async () => (await queue.getDelayedCount()) === 0)
+    const unstarted = await queue.getWaiting()
+    assert.equal(await queue.getJobState(next), 'waiting')
+    assert.deepEqual(
+      unstarted.filter(({ id = '' }) => id > next),
+      [],
+    )
+  },
+)

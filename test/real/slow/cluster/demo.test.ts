@@ -7,6 +7,7 @@ import { join, resolve } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { compiledPath } from '../../../../scripts/build/compile.ts'
 import { until } from '../../../../scripts/harness/until.ts'
+import { soakTest } from '../../../tools/variants.ts'
 
 const project = resolve(import.meta.dirname, '../../../..')
 
@@ -78,7 +79,7 @@ describe('the demo', { timeout: 180_000 }, () => {
     assert.deepEqual(await directoriesOf(run.temporary), [])
   })
 
-  it('replaces the machine of the killed leader, and proves that nothing was lost', async (t) => {
+  soakTest('replaces the machine of the killed leader, and proves that nothing was lost', async (t) => {
     const run = await start(t, '--replace', '--tasks', '100', '--rate', '50')
     assert.equal(await run.exitCode(), 0, run.output())
     assert.match(run.output(), /n4 has caught up, and stands by\n[\s\S]*was removed, and n4 votes/)

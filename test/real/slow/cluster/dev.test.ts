@@ -16,6 +16,7 @@ import { until } from '../../../../scripts/harness/until.ts'
 import { listenError } from '../../../../src/cli/dev/ports.ts'
 import { createHooks } from '../../../../src/js/client/hooks.ts'
 import { createListener } from '../../../../src/js/listener/listener.ts'
+import { soakTest } from '../../../tools/variants.ts'
 import { openDesk } from './dev-desk.ts'
 
 const dev = ['dev', '--port', '0']
@@ -46,7 +47,7 @@ test('with --json, dev prints one line, ignores a real installation, and cleans 
   assert.equal(await listenError(Number(new URL(url).port)), null)
 })
 
-test('dev keeps data between runs, and the command line finds it by RAFT_SIDECAR_URL', async (t) => {
+soakTest('dev keeps data between runs, and the command line finds it by RAFT_SIDECAR_URL', async (t) => {
   const desk = await openDesk(t)
   const [unused] = await freePorts(1)
   for (const [args, expected] of [
@@ -102,7 +103,7 @@ test("Yarn's Plug'n'Play unpacks the package, because a node cannot start from i
   assert.equal(JSON.parse(readFileSync(join(project, 'package.json'), 'utf8')).preferUnplugged, true)
 })
 
-test('in a deleted working directory, commands work, and a relative path is refused with the cause', async (t) => {
+soakTest('in a deleted working directory, commands work, and a relative path is refused with the cause', async (t) => {
   const desk = await openDesk(t)
   const { url } = JSON.parse((await desk.start([...dev, '--json']).printed(/.*\n/))[0])
   const runThere = (...words: string[]) =>

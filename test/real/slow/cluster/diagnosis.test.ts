@@ -9,6 +9,7 @@ import { command } from '../../../tools/cluster/command.ts'
 import { startHooked } from '../../../tools/cluster/hooked-application.ts'
 import { openBrowser, skip } from '../../../tools/dashboard/browser.ts'
 import { LoopDisk, whyNoLoopDisk } from '../../../tools/storage/disk/loop-device.ts'
+import { soakTest } from '../../../tools/variants.ts'
 
 /** Waits until the screen shows this text, prints the screen, and returns the exit code. */
 async function shows(t: TestContext, sidecar: SidecarProcess, text: string): Promise<number> {
@@ -87,7 +88,7 @@ test('the status of three nodes names what is wrong', async (t) => {
   })
 })
 
-test('the status warns before the disk is full', { skip: whyNoLoopDisk() }, async (t) => {
+soakTest('the status warns before the disk is full', { skip: whyNoLoopDisk() }, async (t) => {
   const disk = await LoopDisk.make(t, 64)
   const cluster = await ClusterProcesses.start({ size: 1, env: () => ({ DATA_DIR: `${disk.path}/data` }) })
   t.after(() => cluster.close())

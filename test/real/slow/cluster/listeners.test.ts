@@ -10,6 +10,7 @@ import { ClusterProcesses, type SidecarProcess } from '../../../../scripts/harne
 import { until } from '../../../../scripts/harness/until.ts'
 import { command } from '../../../tools/cluster/command.ts'
 import { startServer } from '../../../tools/delivery/test-server.ts'
+import { soakTest } from '../../../tools/variants.ts'
 
 const secret = `whsec_${Buffer.alloc(32, 7).toString('base64')}`
 
@@ -77,7 +78,7 @@ test('every listener gets every command in order through a killed leader, and a 
   assert.deepEqual(cluster.surprises, [])
 })
 
-test('a listener with a position applies each command once through a recovery', async (t) => {
+soakTest('a listener with a position applies each command once through a recovery', async (t) => {
   let position = 0
   const applied: string[] = []
   const server = await startServer((_request, body, response) => {
@@ -105,7 +106,7 @@ test('a listener with a position applies each command once through a recovery', 
   assert.deepEqual(applied, ['saved', 'unsaved', 'new'])
 })
 
-test('the way from hooks to a listener and back loses no state, and gives no wrong advice', async (t) => {
+soakTest('the way from hooks to a listener and back loses no state, and gives no wrong advice', async (t) => {
   let position = 0
   const server = await startServer(({ url }, body, response) => {
     if (url === '/apply') position = JSON.parse(String(body)).commands.at(-1).index

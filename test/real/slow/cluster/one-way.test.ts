@@ -4,8 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Stage } from '../../../tools/cluster/scenarios/stage.ts'
+import { orInSoak } from '../../../tools/variants.ts'
 
-for (const kind of ['mute', 'deaf'] as const) {
+for (const kind of orInSoak(['mute'] as const, ['mute', 'deaf'] as const)) {
   test(`every node reports a follower that is ${kind}, and so does that follower`, async (t) => {
     const stage = await Stage.start({ hasRelays: true })
     t.after(() => stage.close())

@@ -15,6 +15,7 @@ import { readDocument } from '../../../tools/api/described.ts'
 import { openEvents } from '../../../tools/api/event-source.ts'
 import { RawReader, type RawRequest } from '../../../tools/api/raw-reader.ts'
 import { Random } from '../../../tools/random.ts'
+import { soakTest } from '../../../tools/variants.ts'
 
 /** The apostrophe makes each character take two bytes of heap. */
 const text = (length: number) => '’'.padEnd(length, 'x')
@@ -97,7 +98,7 @@ test('every route is listed here as one with large answers or with small ones', 
   assert.deepEqual([...Object.keys(large), ...small].sort(), known.sort())
 })
 
-test('a node with a small heap outlasts bursts of large answers to fast, slow and stuck readers', async (t) => {
+soakTest('a node with a small heap outlasts bursts of large answers to fast, slow and stuck readers', async (t) => {
   const random = new Random(testSeed)
   const { cluster, port, call } = await startNode(t)
   const { index: first } = JSON.parse(String(await call('POST /v1/commands', 1)))

@@ -11,6 +11,7 @@ import { startSeats } from '../../../tools/cli/seats.ts'
 import { patiently, Stage } from '../../../tools/cluster/machine/stage.ts'
 import { skip } from '../../../tools/dashboard/browser.ts'
 import { assertFlawless, rowsOf, sees, usePages } from '../../../tools/dashboard/pages.ts'
+import { soakTest } from '../../../tools/variants.ts'
 import { notebook } from '../cluster/machine/notebook.ts'
 
 const openPage = usePages()
@@ -65,7 +66,7 @@ test('an operator follows a problem to the answers that differ, and repairs the 
   await assertFlawless(page)
 })
 
-test('without a majority, the operator must choose the source, or accepts the answers', { skip }, async (t) => {
+soakTest('without a majority, the operator must choose the source, or accepts the answers', { skip }, async (t) => {
   const { cluster, seats, contest, untilStatus } = await startSeats(t, { deterministic: true })
   await cluster.kill('n2', 'SIGTERM')
   seats.n3.sellsTwice = true

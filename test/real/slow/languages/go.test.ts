@@ -1,6 +1,9 @@
 import { go } from '../../../tools/languages/languages.ts'
 import { quick } from '../../../tools/languages/scenarios/quick.ts'
 import { random } from '../../../tools/languages/scenarios/random.ts'
+import { manyFailures } from '../../../tools/languages/scenarios/retention.ts'
 import { runScenarios } from '../../../tools/languages/scene.ts'
+import { orInSoak } from '../../../tools/variants.ts'
 
-runScenarios(go, { ...random, ...quick })
+runScenarios(go, orInSoak(quick, { ...random, ...quick }))
+if (orInSoak(false, true)) runScenarios(go, manyFailures)

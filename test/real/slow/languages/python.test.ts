@@ -1,7 +1,11 @@
-import { pythonAsyncio, pythonThreads } from '../../../tools/languages/languages.ts'
+import { pythons } from '../../../tools/languages/languages.ts'
 import { quick } from '../../../tools/languages/scenarios/quick.ts'
 import { random } from '../../../tools/languages/scenarios/random.ts'
+import { manyFailures } from '../../../tools/languages/scenarios/retention.ts'
 import { runScenarios } from '../../../tools/languages/scene.ts'
+import { orInSoak } from '../../../tools/variants.ts'
 
-runScenarios(pythonThreads, quick)
-runScenarios(pythonAsyncio, { ...random, ...quick })
+for (const python of pythons) {
+  runScenarios(python, orInSoak(quick, { ...random, ...quick }))
+  if (orInSoak(false, true)) runScenarios(python, manyFailures)
+}

@@ -25,6 +25,7 @@ import { replacingName } from '../../../../src/server/storage/directory/judge-di
 import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
 import { needsLinux } from '../../../tools/platform.ts'
 import { fleet, lost, member, statusOf } from '../../../tools/statuses.ts'
+import { orInSoak, soakTest } from '../../../tools/variants.ts'
 import { yamlOf, yamlToInstall } from '../../systemd/manual.ts'
 
 const script = fileURLToPath(new URL('../../../../scripts/install.sh', import.meta.url))
@@ -482,7 +483,7 @@ it('a node learns of backups, and of a disk that may hold some, until they are s
 const hooks = 'APP_URL=http://127.0.0.1:8080/raft'
 const listener = 'APP_WEBHOOK_URL=http://127.0.0.1:8080/commands'
 
-it('the URL of a listener reaches the node unchanged, and APP_URL can replace it', onLinux, async (t) => {
+soakTest('the URL of a listener reaches the node unchanged, and APP_URL can replace it', onLinux, async (t) => {
   const directory = await temporaryDirectory(t)
   for (const url of ['http://127.0.0.1/a/', 'http://[::1]:80/a.php?b=%2F%s&c=$PATH&d[]=$(e);f=*!']) {
     assert.equal(install(directory, `APP_WEBHOOK_URL=${url}`).stderr, '')
@@ -492,7 +493,7 @@ it('the URL of a listener reaches the node unchanged, and APP_URL can replace it
   assert.equal(readInstance('shop', directory).APP_WEBHOOK_URL, '')
 })
 
-it(
+soakTest(
   'the application gets an address of its node that it can call, under a name that users do not set',
   onLinux,
   async (t) => {
@@ -541,7 +542,7 @@ const forms: Readonly<Record<string, (name: string, value: string) => string>> =
   'a colon and CR': (name, value) => `# A comment\r${name}: '${value}'\r`,
   'two lines': (name, value) => `${name}=${value.slice(0, 4)}\\\n${value.slice(4)}`,
 }
-for (const [form, line] of Object.entries(forms)) {
+for (const [form, line] of Object.entries(forms).slice(orInSoak(-1, 0))) {
   it(`the installer reads and replaces a setting with ${form}`, onLinux, async (t) => {
     const directory = await temporaryDirectory(t)
     const saving = (name: string, value: string, ...given: readonly string[]) => {

@@ -2,8 +2,8 @@
 // nodes and workers crash, and nodes continue from snapshots. `SEED=1 RUNS=100 npm test -- sim/coordination` runs more.
 
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
 import type { TransactionChange } from '../../../../src/server/store/commands/transaction.ts'
+import { soakTest } from '../../../tools/variants.ts'
 import { backlogSituations } from '../../model/findings.ts'
 import { calmProfile, Scene } from '../../scene.ts'
 import type { Random } from '../../world/random.ts'
@@ -17,7 +17,7 @@ const maxStoreBytes = 64_000
 const entriesPerSnapshot = 30
 const drainWithinMs = 300_000
 
-test('random backlogs of families drain within the bound, in spite of crashes', async () => {
+soakTest('random backlogs of families drain within the bound, in spite of crashes', async () => {
   const from = Number(process.env.SEED ?? 1)
   const reached = new Set<string>()
   for (let seed = from; seed < from + Number(process.env.RUNS ?? 1); seed++) {

@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { soakTest } from '../../../tools/variants.ts'
 import { untilEvent } from '../../instances/kit.ts'
 import type { Profile } from '../../profile.ts'
 import type { Scene } from '../../scene.ts'
@@ -22,14 +23,15 @@ const hooks = {
 test('a write keeps its hops', () => assertCounts(write, answer))
 test('a read keeps its hops', () => assertCounts(read, { L: ['2h+0s', '2h+0s'], A: ['2h+0s', '4h+0s'] }))
 test('the result of a command keeps its hops', () => assertCounts(call, answer, hooks))
-test('a step keeps its hops', () => assertCounts(step, answer))
-test('a command for the hooks of another machine keeps its hops', () => assertCounts(webhook, oneWay, hooks))
+soakTest('a step keeps its hops', () => assertCounts(step, answer))
+soakTest('a command for the hooks of another machine keeps its hops', () => assertCounts(webhook, oneWay, hooks))
 test('a command for the listener of another machine keeps its hops', () =>
   assertCounts(webhook, oneWay, { listener: 'plain' }))
 test('the handover of a lock keeps its hops', () => assertCounts(lockHandover, oneWay))
 test('the start of a job keeps its hops', () => assertCounts(jobStart, oneWay))
-test('the result of a job keeps its hops', () =>
-  assertCounts(jobResult, { LA: ['4h+2s', '6h+2s'], AL: ['4h+2s', '6h+2s'], AB: ['4h+2s', '8h+2s'] }))
+soakTest('the result of a job keeps its hops', () =>
+  assertCounts(jobResult, { LA: ['4h+2s', '6h+2s'], AL: ['4h+2s', '6h+2s'], AB: ['4h+2s', '8h+2s'] }),
+)
 
 test('a follower whose disk hangs learns of a commit without a timer', () =>
   play(steadyProfile(3), (scene, { A }) => {

@@ -7,7 +7,7 @@ import { chooseSeeds } from '../../driver/selections.ts'
 import { assertRepeated, runKept } from '../../kit.ts'
 
 test('clients see after each way back what the old cluster had, and the same seed gives the same day', async () => {
-  const seeds = chooseSeeds({ from: testSeed, count: orInSoak(4, 10), only: ['worst-day'] })
-  const repeated = seeds.slice(0, 2)
+  const seeds = chooseSeeds({ from: testSeed, count: orInSoak(3, 10), only: ['worst-day'] })
+  const repeated = seeds.slice(0, orInSoak(1, 2))
   assertRepeated(await runKept([...seeds, ...repeated.toReversed()]), repeated)
 })

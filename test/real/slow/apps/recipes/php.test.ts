@@ -10,6 +10,7 @@ import { until } from '../../../../../scripts/harness/until.ts'
 import { nextSecret, RecipeCluster, secret } from '../../../../tools/apps/recipes/recipe-cluster.ts'
 import { signedHeaders } from '../../../../tools/apps/signed-headers.ts'
 import { examplesOf } from '../../../../tools/cluster/manual-examples.ts'
+import { soakTest } from '../../../../tools/variants.ts'
 import { PhpSite, token, whyNoPhp } from './php-site.ts'
 
 async function startOne(t: TestContext) {
@@ -122,7 +123,7 @@ describe('the recipe for PHP', { skip: whyNoPhp() }, () => {
     assert.equal(site.notes().filter((note, at) => String(note) === `${at + 1},${text}`).length, 11)
   })
 
-  it('serves 20 users through a killed leader, a deployment, snapshots and a new machine', async (t) => {
+  soakTest('serves 20 users through a killed leader, a deployment, snapshots and a new machine', async (t) => {
     const cluster = await RecipeCluster.start(t, 4, null, 3)
     const { processes } = cluster
     const sites = new Map<string, PhpSite>()

@@ -21,6 +21,7 @@ import { until } from '../../../../../scripts/harness/until.ts'
 import { channelProtocol } from '../../../../../src/common/channel-messages.ts'
 import { temporaryDirectory } from '../../../../tools/apps/temporary-directory.ts'
 import { applied, connect, ok, scene } from '../../../../tools/client/client-kit.ts'
+import { soakTest } from '../../../../tools/variants.ts'
 
 const run = promisify(execFile)
 const token = 'the-token-of-the-function'
@@ -187,85 +188,89 @@ test('the Worker passes check-hooks', { skip: noMiniflare }, async (t) => {
   assert.match(stdout, /^ok +probe:/m)
 })
 
-test('the Worker applies every order once and in order, through a killed leader and a rotation of the secret', {
-  skip: whyNoProxy('caddy') || noMiniflare,
-}, async (t) => {
-  const [older = '', newer = ''] = ['o', 'n'].map((letter) => `whsec_${letter.repeat(32)}`)
-  const [port] = await freePorts(1)
-  const worker = `http://127.0.0.1:${port}`
-  const settings = { APP_WEBHOOK_URL: `${worker}/raft/commands`, APP_SECRET: older }
-  const { cluster, authority, urls } = await startBehindProxy(t, 3, settings)
-  const inside = connect(t, { url: cluster.sidecars.map(({ apiUrl }) => apiUrl), token, onError: () => {} })
+soakTest(
+  'the Worker applies every order once and in order, through a killed leader and a rotation of the secret',
+  {
+    skip: whyNoProxy('caddy') || noMiniflare,
+  },
+  async (t) => {
+    const [older = '', newer = ''] = ['o', 'n'].map((letter) => `whsec_${letter.repeat(32)}`)
+    const [port] = await freePorts(1)
+    const worker = `http://127.0.0.1:${port}`
+    const settings = { APP_WEBHOOK_URL: `${worker}/raft/commands`, APP_SECRET: older }
+    const { cluster, authority, urls } = await startBehindProxy(t, 3, settings)
+    const inside = connect(t, { url: cluster.sidecars.map(({ apiUrl }) => apiUrl), token, onError: () => {} })
 
-  const source = await readFile('docs/examples/worker.mjs', 'utf8')
-  const deployment = async (APP_SECRET: string) => ({
-    ...(await workerOf(source, { RAFT_SIDECAR_URL: urls.join(), API_TOKEN: token, APP_SECRET })),
-    port,
-  })
-  // Miniflare hands this authority to workerd.
-  process.env.NODE_EXTRA_CA_CERTS = authority
-  t.after(() => delete process.env.NODE_EXTRA_CA_CERTS)
-  const platform = await startPlatform(t, await deployment(older))
+    const source = await readFile('docs/examples/worker.mjs', 'utf8')
+    const deployment = async (APP_SECRET: string) => ({
+      ...(await workerOf(source, { RAFT_SIDECAR_URL: urls.join(), API_TOKEN: token, APP_SECRET })),
+      port,
+    })
+    // Miniflare hands this authority to workerd.
+    process.env.NODE_EXTRA_CA_CERTS = authority
+    t.after(() => delete process.env.NODE_EXTRA_CA_CERTS)
+    const platform = await startPlatform(t, await deployment(older))
 
-  const ordered: string[] = []
-  /** Like a user, it retries with the same key when the Worker is being deployed, or answers with a 5xx. */
-  async function order(): Promise<void> {
-    const item = `item-${ordered.length}`
-    ordered.push(item)
-    const init = { method: 'POST', headers: { 'idempotency-key': item }, body: JSON.stringify({ item }) }
-    let timeouts = 0
-    await until(`the answer for ${item}`, async () => {
-      const status = (await fetch(`${worker}/orders`, init).catch(() => null))?.status
-      assert(
-        status === undefined || status === 201 || (status === 503 && ++timeouts < 3),
-        `The Worker has answered ${status}`,
-      )
-      return status === 201
-    })
-  }
-  /** Three users order while the step runs, and once more after it. */
-  async function during(step: () => Promise<unknown>): Promise<void> {
-    let isOver = false
-    const users = [1, 2, 3].map(async () => {
-      while (!isOver) await order()
-      await order()
-    })
-    const stepping = step().finally(() => {
-      isOver = true
-    })
-    await Promise.all([stepping, ...users])
-  }
-  async function restartWith(APP_SECRET: string): Promise<void> {
-    for (const sidecar of cluster.sidecars) {
-      await cluster.kill(sidecar.id, 'SIGTERM')
-      sidecar.env = { ...sidecar.env, APP_SECRET }
-      cluster.start(sidecar.id)
-      await connect(t, { url: sidecar.apiUrl, token, onError: () => {} }).barrier({ wait: 'delivered', timeoutMs })
+    const ordered: string[] = []
+    /** Like a user, it retries with the same key when the Worker is being deployed, or answers with a 5xx. */
+    async function order(): Promise<void> {
+      const item = `item-${ordered.length}`
+      ordered.push(item)
+      const init = { method: 'POST', headers: { 'idempotency-key': item }, body: JSON.stringify({ item }) }
+      let timeouts = 0
+      await until(`the answer for ${item}`, async () => {
+        const status = (await fetch(`${worker}/orders`, init).catch(() => null))?.status
+        assert(
+          status === undefined || status === 201 || (status === 503 && ++timeouts < 3),
+          `The Worker has answered ${status}`,
+        )
+        return status === 201
+      })
     }
-  }
+    /** Three users order while the step runs, and once more after it. */
+    async function during(step: () => Promise<unknown>): Promise<void> {
+      let isOver = false
+      const users = [1, 2, 3].map(async () => {
+        while (!isOver) await order()
+        await order()
+      })
+      const stepping = step().finally(() => {
+        isOver = true
+      })
+      await Promise.all([stepping, ...users])
+    }
+    async function restartWith(APP_SECRET: string): Promise<void> {
+      for (const sidecar of cluster.sidecars) {
+        await cluster.kill(sidecar.id, 'SIGTERM')
+        sidecar.env = { ...sidecar.env, APP_SECRET }
+        cluster.start(sidecar.id)
+        await connect(t, { url: sidecar.apiUrl, token, onError: () => {} }).barrier({ wait: 'delivered', timeoutMs })
+      }
+    }
 
-  await during(order)
-  // Only `wait: 'delivered'` can have put the rows there by now.
-  assert.equal(
-    await (await platform.getD1Database('DB')).prepare('SELECT count(*) n FROM orders').first('n'),
-    ordered.length,
-  )
-  await inside.propose('not an order')
-  const leader = await until('a leader', () => inside.leader())
-  await during(() => cluster.kill(leader.id))
-  cluster.start(leader.id)
-  await during(async () => platform.setOptions(await deployment(`${newer} ${older}`)))
-  await during(() => restartWith(newer))
-  await during(async () => platform.setOptions(await deployment(newer)))
+    await during(order)
+    // Only `wait: 'delivered'` can have put the rows there by now.
+    assert.equal(
+      await (await platform.getD1Database('DB')).prepare('SELECT count(*) n FROM orders').first('n'),
+      ordered.length,
+    )
+    await inside.propose('not an order')
+    const leader = await until('a leader', () => inside.leader())
+    await during(() => cluster.kill(leader.id))
+    cluster.start(leader.id)
+    await during(async () => platform.setOptions(await deployment(`${newer} ${older}`)))
+    await during(() => restartWith(newer))
+    await during(async () => platform.setOptions(await deployment(newer)))
 
-  const { index } = await inside.propose('the end')
-  const logged: string[] = []
-  for await (const entry of inside.watch()) {
-    if (entry.index === index) break
-    if (entry.command !== 'not an order') logged.push((entry.command as { item: string }).item)
-  }
-  assert.deepEqual(logged.toSorted(), ordered.toSorted())
-  const rows = logged.map((item, at) => ({ number: at + 1, item }))
-  assert.deepEqual(await (await fetch(`${worker}/orders`)).json(), rows)
-  assert.deepEqual(cluster.surprises, [])
-})
+    const { index } = await inside.propose('the end')
+    const logged: string[] = []
+    for await (const entry of inside.watch()) {
+      if (entry.index === index) break
+      if (entry.command !== 'not an order') logged.push((entry.command as { item: string }).item)
+    }
+    assert.deepEqual(logged.toSorted(), ordered.toSorted())
+    const rows = logged.map((item, at) => ({ number: at + 1, item }))
+    assert.deepEqual(await (await fetch(`${worker}/orders`)).json(), rows)
+    assert.deepEqual(cluster.surprises, [])
+  },
+)

@@ -11,6 +11,7 @@ import { sidecarProgram } from '../../../../../scripts/build/compile.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { printedBlocks, RecipeCluster, secret } from '../../../../tools/apps/recipes/recipe-cluster.ts'
 import { fileOf, installStock, stockCommand } from '../../../../tools/apps/recipes/stock.ts'
+import { soakTest } from '../../../../tools/variants.ts'
 
 async function start(t: TestContext, size: number): Promise<RecipeCluster> {
   const cluster = await RecipeCluster.start(t, size, stockCommand)
@@ -130,7 +131,7 @@ test('three instances of the recipe for SQLite stay equal through a kill, a wipe
   await cluster.assertEqualInstances()
 })
 
-test('the commands of the manual fill three instances, and repair the one that differs', async (t) => {
+soakTest('the commands of the manual fill three instances, and repair the one that differs', async (t) => {
   const cluster = await start(t, 3)
   await cluster.resultOf({ article: 'nut', by: 1 })
   await cluster.assertEqualInstances()

@@ -10,6 +10,7 @@ import { runAt } from '../../../../tools/cli/command-line.ts'
 import { type FakeAnswer, startFakeSidecar } from '../../../../tools/cli/fake-sidecar.ts'
 import { startSeats } from '../../../../tools/cli/seats.ts'
 import { instance, machine, member, report, setAside, statusOf, withInstances } from '../../../../tools/statuses.ts'
+import { soakTest } from '../../../../tools/variants.ts'
 
 const on =
   (cluster: ClusterProcesses, id: string) =>
@@ -95,46 +96,52 @@ Command ${index}: {"seat":"D1","user":"bob\u009b\u202e"}
     assert.match(dump.stdout, entry)
 })
 
-test('`why` shows both answers of a replay that differs, and `repair --accept` lets the instance continue', async (t) => {
-  const { cluster, seats, contest, untilProblem, untilStatus } = await startSeats(t, { deterministic: true })
-  const run = on(cluster, 'n2')
-  const index = await contest('D1')
-  await untilStatus('n2', ({ members }) => members.find(({ self }) => self)?.report?.instance?.sharedIndex === index)
-  assert.match(
-    (await run('status')).stdout,
-    new RegExp(`^Instances +app version 1; results compared through command ${index}$`, 'm'),
-  )
-  const incomplete = await run('compare')
-  assert.match(
-    incomplete.stdout,
-    /^Not all states could be compared\.\n.*^n2 +1 +none\. Its application offers no digest/ms,
-  )
-  assert.equal(incomplete.exitCode, 1)
+soakTest(
+  '`why` shows both answers of a replay that differs, and `repair --accept` lets the instance continue',
+  async (t) => {
+    const { cluster, seats, contest, untilProblem, untilStatus } = await startSeats(t, { deterministic: true })
+    const run = on(cluster, 'n2')
+    const index = await contest('D1')
+    await untilStatus('n2', ({ members }) => members.find(({ self }) => self)?.report?.instance?.sharedIndex === index)
+    assert.match(
+      (await run('status')).stdout,
+      new RegExp(`^Instances +app version 1; results compared through command ${index}$`, 'm'),
+    )
+    const incomplete = await run('compare')
+    assert.match(
+      incomplete.stdout,
+      /^Not all states could be compared\.\n.*^n2 +1 +none\. Its application offers no digest/ms,
+    )
+    assert.equal(incomplete.exitCode, 1)
 
-  seats.n2.sellsTwice = true
-  seats.n2.restart({ deterministic: true })
-  await untilProblem('n2', 'replay-differs')
-  assert.match((await run('why')).stdout, /^ {2}n2 before +"taken"\n {2}n2 on the replay +"sold to bob"$/m)
-  assert.deepEqual(await exitCodes(cluster.get('n2').apiUrl), [1, 1, 1, 0])
+    seats.n2.sellsTwice = true
+    seats.n2.restart({ deterministic: true })
+    await untilProblem('n2', 'replay-differs')
+    assert.match((await run('why')).stdout, /^ {2}n2 before +"taken"\n {2}n2 on the replay +"sold to bob"$/m)
+    assert.deepEqual(await exitCodes(cluster.get('n2').apiUrl), [1, 1, 1, 0])
 
-  assert.match((await run('repair', 'n2', '--accept')).stdout, /^Accepted the answers of n2 through entry \d+\./)
-  assert.equal((await run('status', '--wait')).exitCode, 0)
-})
+    assert.match((await run('repair', 'n2', '--accept')).stdout, /^Accepted the answers of n2 through entry \d+\./)
+    assert.equal((await run('status', '--wait')).exitCode, 0)
+  },
+)
 
-test('no exit code changes when an application that is not deterministic differs, or waits for a version', async (t) => {
-  const { cluster, seats, contest, untilProblem } = await startSeats(t, { deterministic: false })
-  seats.n1.restart({ version: 2, deterministic: false })
-  seats.n3.sellsTwice = true
-  await contest('D1')
-  for (const { id, apiUrl } of cluster.sidecars) {
-    await untilProblem(id, 'results-differ')
-    await untilProblem(id, 'application-upgrade-pending')
-    assert.deepEqual(await exitCodes(apiUrl), [0, 0, 0, 0], id)
-  }
-  assert.match((await on(cluster, 'n2')('status')).stdout, /^n1 .* ok, v2 .*\nn2 .* ok, v1 /m)
-})
+soakTest(
+  'no exit code changes when an application that is not deterministic differs, or waits for a version',
+  async (t) => {
+    const { cluster, seats, contest, untilProblem } = await startSeats(t, { deterministic: false })
+    seats.n1.restart({ version: 2, deterministic: false })
+    seats.n3.sellsTwice = true
+    await contest('D1')
+    for (const { id, apiUrl } of cluster.sidecars) {
+      await untilProblem(id, 'results-differ')
+      await untilProblem(id, 'application-upgrade-pending')
+      assert.deepEqual(await exitCodes(apiUrl), [0, 0, 0, 0], id)
+    }
+    assert.match((await on(cluster, 'n2')('status')).stdout, /^n1 .* ok, v2 .*\nn2 .* ok, v1 /m)
+  },
+)
 
-test('no exit code changes when an application describes itself wrongly', async (t) => {
+soakTest('no exit code changes when an application describes itself wrongly', async (t) => {
   const status = statusOf(withInstances({ n1: { machineProblem: 'Its `version` is a text', knownVersion: null } }))
   assert.deepEqual(
     status.problems.map(({ name }) => name),

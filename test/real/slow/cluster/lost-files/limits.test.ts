@@ -14,6 +14,7 @@ import { lockDirectory } from '../../../../../src/server/storage/directory/direc
 import { runAt } from '../../../../tools/cli/command-line.ts'
 import { command } from '../../../../tools/cluster/command.ts'
 import { LoopDisk, whyNoLoopDisk } from '../../../../tools/storage/disk/loop-device.ts'
+import { soakTest } from '../../../../tools/variants.ts'
 import { accidents, call, filesOf, neededFiles, reported, Scene } from './scene.ts'
 
 const compacting = { SNAPSHOT_THRESHOLD: '20', MAX_LOG_ENTRIES: '0' }
@@ -75,7 +76,7 @@ async function mountFuse(t: TestContext): Promise<string | null> {
   return null
 }
 
-test('a directory on FUSE raises no alarm, and its deleted files come back', async (t) => {
+soakTest('a directory on FUSE raises no alarm, and its deleted files come back', async (t) => {
   const view = await mountFuse(t)
   if (view === null) return
   const scene = await Scene.start(t, 1, { ...compacting, DATA_DIR: join(view, 'data') })

@@ -18,6 +18,7 @@ import { until } from '../../../../../scripts/harness/until.ts'
 import { defineMachine } from '../../../../../src/js/machine/machine.ts'
 import { command } from '../../../../tools/cluster/command.ts'
 import { ignoreSidecarError, Link, patiently, Stage } from '../../../../tools/cluster/machine/stage.ts'
+import { soakTest } from '../../../../tools/variants.ts'
 
 const wallets = {
   state: () => ({ cents: new Map(Object.entries({ ada: 0, bob: 0 })), code: 0 }),
@@ -119,38 +120,43 @@ it('the previous library has the same digests under load, and each reads the sna
   }
 })
 
-it('instances of the previous library are replaced by atomic ones, one by one under load', { skip }, async (t) => {
-  const defineReleased = await loadReleasedLibrary(plainRelease)
-  const stage = await Stage.start(3)
-  const loads = new Map<string, () => Promise<void>>()
-  const stopLoads = () => Promise.all([...loads.values()].map((stop) => stop()))
-  t.after(() => Promise.all([stopLoads(), stage.close()]))
-  const outcomes: string[] = []
-  const countOf = (outcome: string) => outcomes.filter((each) => each === outcome).length
-  const awaitMore = (outcome: string, least = countOf(outcome) + 20) => until(outcome, () => countOf(outcome) >= least)
+soakTest(
+  'instances of the previous library are replaced by atomic ones, one by one under load',
+  { skip },
+  async (t) => {
+    const defineReleased = await loadReleasedLibrary(plainRelease)
+    const stage = await Stage.start(3)
+    const loads = new Map<string, () => Promise<void>>()
+    const stopLoads = () => Promise.all([...loads.values()].map((stop) => stop()))
+    t.after(() => Promise.all([stopLoads(), stage.close()]))
+    const outcomes: string[] = []
+    const countOf = (outcome: string) => outcomes.filter((each) => each === outcome).length
+    const awaitMore = (outcome: string, least = countOf(outcome) + 20) =>
+      until(outcome, () => countOf(outcome) >= least)
 
-  for (const id of stage.ids) loads.set(id, startLoad(await stage.deploy(id, defineReleased(wallets)), outcomes))
-  const instances = []
-  for (const id of stage.ids) {
-    await awaitMore('failed in 1')
-    // The first new instance replays the whole log. The others begin with a snapshot of the old library.
-    if (id !== 'n1') await stage.client(id).snapshot()
-    await loads.get(id)?.()
-    const instance = await stage.deploy(id, atomic)
-    instances.push(instance)
-    loads.set(id, startLoad(instance, outcomes))
-    assert.equal((await digestsOf(stage)).size, 1)
-  }
-  await awaitMore('failed in 2')
-  await stopLoads()
+    for (const id of stage.ids) loads.set(id, startLoad(await stage.deploy(id, defineReleased(wallets)), outcomes))
+    const instances = []
+    for (const id of stage.ids) {
+      await awaitMore('failed in 1')
+      // The first new instance replays the whole log. The others begin with a snapshot of the old library.
+      if (id !== 'n1') await stage.client(id).snapshot()
+      await loads.get(id)?.()
+      const instance = await stage.deploy(id, atomic)
+      instances.push(instance)
+      loads.set(id, startLoad(instance, outcomes))
+      assert.equal((await digestsOf(stage)).size, 1)
+    }
+    await awaitMore('failed in 2')
+    await stopLoads()
 
-  assert.deepEqual(new Set(outcomes), new Set(['paid', 'failed in 1', 'failed in 2']))
-  const expected = { ada: -countOf('paid') - countOf('failed in 1'), bob: countOf('paid') }
-  for (const instance of instances) assert.deepEqual(await instance.read(centsOf, patiently), expected)
-  assert.deepEqual(await stage.jobs('receipts', expected.bob), Array(expected.bob).fill('bob'))
-  await stage.agrees()
-  for (const id of stage.ids) assert.deepEqual((await stage.client(id).status(patiently)).machine?.findings, [])
-})
+    assert.deepEqual(new Set(outcomes), new Set(['paid', 'failed in 1', 'failed in 2']))
+    const expected = { ada: -countOf('paid') - countOf('failed in 1'), bob: countOf('paid') }
+    for (const instance of instances) assert.deepEqual(await instance.read(centsOf, patiently), expected)
+    assert.deepEqual(await stage.jobs('receipts', expected.bob), Array(expected.bob).fill('bob'))
+    await stage.agrees()
+    for (const id of stage.ids) assert.deepEqual((await stage.client(id).status(patiently)).machine?.findings, [])
+  },
+)
 
 it('a machine that is not atomic stays so, and is not ready until it has `atomic: false`', { skip }, async (t) => {
   const released = (await loadReleasedLibrary(plainRelease))(wallets)
@@ -179,7 +185,7 @@ it('a machine that is not atomic stays so, and is not ready until it has `atomic
   }
 })
 
-it('an instance is no longer ready when the earlier library begins its version first', { skip }, async (t) => {
+soakTest('an instance is no longer ready when the earlier library begins its version first', { skip }, async (t) => {
   const defineReleased = await loadReleasedLibrary(plainRelease)
   const stage = await Stage.start(2)
   t.after(() => stage.close())
@@ -192,7 +198,7 @@ it('an instance is no longer ready when the earlier library begins its version f
   assert.equal(await lostByTypo(instance), 1)
 })
 
-it('a backup from before the atomic commands keeps its state, and is upgraded again', { skip }, async (t) => {
+soakTest('a backup from before the atomic commands keeps its state, and is upgraded again', { skip }, async (t) => {
   const defineReleased = await loadReleasedLibrary(plainRelease)
   const stage = await Stage.start()
   t.after(() => stage.close())

@@ -6,6 +6,7 @@ import { after, before, describe, it } from 'node:test'
 import { freePorts } from '../../../../../scripts/harness/ports.ts'
 import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
+import { soakTest } from '../../../../tools/variants.ts'
 
 let cluster: ClusterProcesses
 
@@ -55,7 +56,7 @@ describe('a node that MEMBERS names', () => {
     assert.deepEqual(cluster.surprises, [])
   })
 
-  it('is found by the others when it has a new address, and the log records the address', async () => {
+  soakTest('is found by the others when it has a new address, and the log records the address', async () => {
     const n3 = cluster.get('n3')
     await cluster.kill('n3')
     const [port] = await freePorts(1)
@@ -78,19 +79,22 @@ describe('a node that MEMBERS names', () => {
     for (const sidecar of cluster.sidecars) sidecar.env = { ...sidecar.env, MEMBERS }
   })
 
-  it('replaces the lost member of the same name after the cluster has not heard from it for some time', async () => {
-    await put('before')
-    const { id, dataDir } = await cluster.leader()
-    await cluster.kill(id)
-    await rm(dataDir, { recursive: true })
-    cluster.start(id)
-    await reasonOf(id, /has not added this node yet/)
-    await voters('n1', 'n2', 'n3')
-    await cluster.caughtUp(id)
-    const response = await fetch(`${cluster.get(id).apiUrl}/v1/kv/before`)
-    assert.equal(((await response.json()) as { readonly value: unknown }).value, 1)
-    assert.deepEqual(cluster.surprises, [])
-  })
+  soakTest(
+    'replaces the lost member of the same name after the cluster has not heard from it for some time',
+    async () => {
+      await put('before')
+      const { id, dataDir } = await cluster.leader()
+      await cluster.kill(id)
+      await rm(dataDir, { recursive: true })
+      cluster.start(id)
+      await reasonOf(id, /has not added this node yet/)
+      await voters('n1', 'n2', 'n3')
+      await cluster.caughtUp(id)
+      const response = await fetch(`${cluster.get(id).apiUrl}/v1/kv/before`)
+      assert.equal(((await response.json()) as { readonly value: unknown }).value, 1)
+      assert.deepEqual(cluster.surprises, [])
+    },
+  )
 
   it('waits for the cluster when its machine has lost the disk, even if most machines have', async () => {
     await cluster.end()

@@ -9,6 +9,7 @@ import { until } from '../../../../../scripts/harness/until.ts'
 import { type Client, createClient, type SidecarError } from '../../../../../src/js/client/client.ts'
 import { exitCodes } from '../../../../../src/server/base/errors.ts'
 import { type Acknowledged, missingOn } from '../../../../tools/cluster/workload.ts'
+import { soakTest } from '../../../../tools/variants.ts'
 
 /** One client per running node writes distinct keys, one at a time. */
 class Load {
@@ -129,7 +130,7 @@ describe('the members of a cluster', () => {
     }
   })
 
-  it('are all replaced one after another by machines with the same names and empty disks', async () => {
+  soakTest('are all replaced one after another by machines with the same names and empty disks', async () => {
     const ids = cluster.sidecars.filter(({ child }) => child !== null).map(({ id }) => id)
     assert.equal(ids.length, 3)
     for (const id of ids) {

@@ -13,6 +13,7 @@ import { openSurvivor } from '../../../../../src/server/recovery/survivor.ts'
 import { nodeDisk } from '../../../../../src/server/storage/disk/node-disk.ts'
 import { command } from '../../../../tools/cluster/command.ts'
 import { missingOn, Workload } from '../../../../tools/cluster/workload.ts'
+import { soakTest } from '../../../../tools/variants.ts'
 
 /** No wait ends by its timeout, and the logs are short, so that nodes also get snapshots. */
 const env = () => ({ BOOT_WAIT_MS: '3600000', SNAPSHOT_THRESHOLD: '10', MAX_LOG_ENTRIES: '2' })
@@ -37,32 +38,36 @@ test('with one machine dead, the boot of another stops the election until the fi
   await cluster.caughtUp(id)
 })
 
-test('a cluster with nodes of the previous release survives boots, and its nodes can return to that release', {
-  skip: whyNoPreviousRelease(),
-}, async (t) => {
-  const release = await buildPreviousRelease()
-  const cluster = await ClusterProcesses.prepare({ size: 3, env })
-  t.after(() => cluster.close())
-  const ids = ['n1', 'n2', 'n3']
-  const workload = new Workload(cluster, 'boots')
-  for (const upgraded of [[], ['n2', 'n3'], ['n1'], [], ids]) {
-    await boot(cluster, ids, (id) => (upgraded.includes(id) ? undefined : release.program))
-    await cluster.serve()
-    // A cluster without a version is new, and would not wait for an absent node of the previous release.
-    for (const id of ids) await until('a version', async () => Number((await cluster.status(id))?.clusterVersion) > 0)
-    if (upgraded.length === 2) workload.start()
-    if (upgraded.length > 0) await workload.acknowledges(30)
-    // After an orderly stop, the metafile names the end of the log.
-    if (upgraded !== ids) await cluster.kill('n3', 'SIGTERM')
-  }
-  await workload.stop()
-  for (const id of ids) {
-    await until('the newest version', async () => (await cluster.status(id))?.clusterVersion === newestVersion)
-    await cluster.caughtUp(id)
-    assert.deepEqual(await missingOn(cluster, id, workload.acknowledged, 'local'), [])
-  }
-  assert.deepEqual(cluster.surprises, [])
-})
+soakTest(
+  'a cluster with nodes of the previous release survives boots, and its nodes can return to that release',
+  {
+    skip: whyNoPreviousRelease(),
+  },
+  async (t) => {
+    const release = await buildPreviousRelease()
+    const cluster = await ClusterProcesses.prepare({ size: 3, env })
+    t.after(() => cluster.close())
+    const ids = ['n1', 'n2', 'n3']
+    const workload = new Workload(cluster, 'boots')
+    for (const upgraded of [[], ['n2', 'n3'], ['n1'], [], ids]) {
+      await boot(cluster, ids, (id) => (upgraded.includes(id) ? undefined : release.program))
+      await cluster.serve()
+      // A cluster without a version is new, and would not wait for an absent node of the previous release.
+      for (const id of ids) await until('a version', async () => Number((await cluster.status(id))?.clusterVersion) > 0)
+      if (upgraded.length === 2) workload.start()
+      if (upgraded.length > 0) await workload.acknowledges(30)
+      // After an orderly stop, the metafile names the end of the log.
+      if (upgraded !== ids) await cluster.kill('n3', 'SIGTERM')
+    }
+    await workload.stop()
+    for (const id of ids) {
+      await until('the newest version', async () => (await cluster.status(id))?.clusterVersion === newestVersion)
+      await cluster.caughtUp(id)
+      assert.deepEqual(await missingOn(cluster, id, workload.acknowledged, 'local'), [])
+    }
+    assert.deepEqual(cluster.surprises, [])
+  },
+)
 
 test('a cut log is refused by the start and by log verify, and recover names what is missing', async (t) => {
   const cluster = await ClusterProcesses.start({ size: 1 })

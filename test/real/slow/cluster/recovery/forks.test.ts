@@ -7,6 +7,7 @@ import { afterEach, test } from 'node:test'
 import { ClusterProcesses, type SidecarProcess } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { command } from '../../../../tools/cluster/command.ts'
+import { soakTest } from '../../../../tools/variants.ts'
 
 // The cluster replaces a lost member after 30 times the election timeout.
 const timings = { ELECTION_TIMEOUT_MIN_MS: '300', ELECTION_TIMEOUT_MAX_MS: '600', HEARTBEAT_INTERVAL_MS: '100' }
@@ -100,7 +101,7 @@ test('after a fork, the majority continues, and the other node shows its writes 
   await assertHealed({ kept: 'of-majority', lost: 'of-holder' })
 })
 
-test('after a term was used twice, the cluster continues from the node that has the lost writes', async () => {
+soakTest('after a term was used twice, the cluster continues from the node that has the lost writes', async () => {
   const { holder, majority } = await fork({ repeatsTerm: true })
   await stop(...majority)
   for (const node of majority) await succeeds(node, 'reset')

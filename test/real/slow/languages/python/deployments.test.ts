@@ -13,6 +13,7 @@ import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { type Client, createClient } from '../../../../../src/js/client/client.ts'
 import { pythonEnv } from '../../../../tools/apps/service-process.ts'
+import { orInSoak } from '../../../../tools/variants.ts'
 import { pythonWith } from './python-with.ts'
 
 const python = pythonWith('django, gevent, gunicorn')
@@ -41,7 +42,7 @@ describe('a site of Django', { skip: python === undefined && 'needs python3 with
     await cluster.close()
   })
 
-  for (const kind of ['sync', 'gevent']) {
+  for (const kind of orInSoak(['sync'], ['sync', 'gevent'])) {
     it(`is deployed three times under load with ${kind} workers, and spends no attempt`, async (t) => {
       const [port] = await freePorts(1)
       const options = [`--bind=127.0.0.1:${port}`, `--worker-class=${kind}`, `--pythonpath=${import.meta.dirname}`]

@@ -12,7 +12,7 @@ import { writeWheel } from '../../../../../scripts/package/clients.ts'
 import { version } from '../../../../../src/common/package.ts'
 import { whyNoPython } from '../../../../tools/apps/service-process.ts'
 import { temporaryDirectory } from '../../../../tools/apps/temporary-directory.ts'
-import { orInSoak } from '../../../../tools/variants.ts'
+import { orInSoak, soakTest } from '../../../../tools/variants.ts'
 
 const source = join(project, 'src/python')
 const whyNo = (tool: string) => spawnSync(tool, ['--version']).status !== 0 && `needs ${tool}`
@@ -68,7 +68,7 @@ print(own.version, own.requires, own.metadata["License"], own.metadata["License-
 }
 
 describe('the package for Python', { skip: whyNoPython() }, () => {
-  it('installs from a wheel that is built from its source archive', { skip: whyNoBuilder }, async (t) => {
+  soakTest('installs from a wheel that is built from its source archive', { skip: whyNoBuilder }, async (t) => {
     const directory = await copyOfSource(t)
     const build = 'import setuptools.build_meta as backend; backend.build_sdist("../..")'
     await run(join(directory, 'src/python'), builder, '-c', build)
@@ -90,7 +90,7 @@ describe('the package for Python', { skip: whyNoPython() }, () => {
     assert.deepEqual([metadata.component.purl, components], [`pkg:pypi/raft-sidecar@${version}`, []])
   })
 
-  it('installs from a git URL', { skip: whyNoBuilder || whyNo('git') }, async (t) => {
+  soakTest('installs from a git URL', { skip: whyNoBuilder || whyNo('git') }, async (t) => {
     const directory = await copyOfSource(t)
     const git = (...given: string[]) =>
       run(directory, 'git', '-c', 'user.name=test', '-c', 'user.email=test@example.com', ...given)

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
-import { openDesk } from '../dev-desk.ts'
+import { openDesk } from '../../../slow/cluster/dev-desk.ts'
 
 const counter = `
   import { defineMachine } from 'raft-sidecar/machine'

@@ -8,7 +8,7 @@ import type { SidecarProcess } from '../../../../../scripts/harness/processes.ts
 import { until } from '../../../../../scripts/harness/until.ts'
 import { runAt } from '../../../../tools/cli/command-line.ts'
 import { command } from '../../../../tools/cluster/command.ts'
-import { call, filesOf, neededFiles, otherFiles, Scene } from './scene.ts'
+import { call, filesOf, neededFiles, otherFiles, Scene } from '../../../slow/cluster/lost-files/scene.ts'
 
 /** As `copytruncate` of logrotate does. */
 function copyAndTruncate(path: string): void {

@@ -1,2 +1,0 @@
-import '../../../tools/all-variants.ts'
-import '../../long/quiet/routing.test.ts'

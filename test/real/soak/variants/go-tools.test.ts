@@ -1,2 +1,0 @@
-import '../../../tools/all-variants.ts'
-import '../../slow/languages/go/tools.test.ts'

@@ -1,2 +1,0 @@
-import '../../../tools/all-variants.ts'
-import '../../slow/upgrades/old-clients.test.ts'

@@ -1,2 +1,0 @@
-import '../../../tools/all-variants.ts'
-import '../../slow/apps/stacks/stacks.test.ts'

@@ -1,2 +1,0 @@
-import '../../tools/all-variants.ts'
-import '../long/histories.test.ts'

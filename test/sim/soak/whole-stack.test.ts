@@ -1,2 +1,0 @@
-import '../../tools/all-variants.ts'
-import '../long/whole-stack.test.ts'
