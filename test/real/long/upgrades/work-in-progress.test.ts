@@ -11,6 +11,7 @@ import { type Client, createClient } from '../../../../src/js/client/client.ts'
 import { type Age, programOf, whyNoOldRelease } from '../../../tools/upgrades/releases.ts'
 import { type ShopRelease, shop } from '../../../tools/upgrades/shop.ts'
 import { asHooks, Site } from '../../../tools/upgrades/site.ts'
+import { soakTest } from '../../../tools/variants.ts'
 
 const skip = whyNoOldRelease
 const patiently = { timeoutMs: 120_000 }
@@ -240,7 +241,7 @@ test('an upgrade that follows the changelog keeps the workflows, the state and t
   await shop.assertFinishes()
 })
 
-test('an upgrade that ignores the changelog is loud, and loses nothing', { skip }, async (t) => {
+soakTest('an upgrade that ignores the changelog is loud, and loses nothing', { skip }, async (t) => {
   const shop = await begin(t)
   const { cluster, node } = shop.site
   await shop.roll({ library: 'new', release: { renamesStep: true } })

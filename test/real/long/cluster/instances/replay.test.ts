@@ -5,6 +5,7 @@ import { until } from '../../../../../scripts/harness/until.ts'
 import { PoisonCommand } from '../../../../../src/js/client/hooks.ts'
 import { LedgerCluster, type Release } from '../../../../tools/cluster/ledger-cluster.ts'
 import { becomesNotReady } from '../../../../tools/cluster/refusals.ts'
+import { soakTest } from '../../../../tools/variants.ts'
 
 const lenient = { machine: {} }
 const strict = { ...lenient, add: (amount: number) => (amount > 10 ? 0 : amount) }
@@ -65,7 +66,7 @@ describe('a stricter release without a new version', () => {
 describe('results that differ on every instance', () => {
   const random = (release: Release) => ({ ...release, answer: () => Math.random() })
 
-  it('are only a warning for an application that declares nothing, also on a replay', async (t) => {
+  soakTest('are only a warning for an application that declares nothing, also on a replay', async (t) => {
     const cluster = await start(t, random({}))
     const { index } = await cluster.add('n1', 1)
     const { severity, what } = await cluster.problem('n2', 'results-differ')
@@ -89,7 +90,7 @@ describe('results that differ on every instance', () => {
     assert.deepEqual(await cluster.totals(), [4, 4, 4])
   })
 
-  it('end as a finding when the digests are equal', async (t) => {
+  soakTest('end as a finding when the digests are equal', async (t) => {
     const cluster = await start(t, random({ machine: { deterministic: true, hasDigest: true } }))
     await cluster.add('n1', 1)
     const ended = () =>

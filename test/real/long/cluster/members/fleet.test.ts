@@ -6,8 +6,9 @@ import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { scale } from '../../../../tools/cluster/scenarios/fleet.ts'
 import { Stage } from '../../../../tools/cluster/scenarios/stage.ts'
+import { soakTest } from '../../../../tools/variants.ts'
 
-test('a fleet grows to seven, loses four machines two at a time, and needs no operator', async (t) => {
+soakTest('a fleet grows to seven, loses four machines two at a time, and needs no operator', async (t) => {
   // A voter is replaced after 30 of the longest timeouts.
   const env = { ELECTION_TIMEOUT_MIN_MS: '300', ELECTION_TIMEOUT_MAX_MS: '400', HEARTBEAT_INTERVAL_MS: '100' }
   const stage = await Stage.start({ spares: 4, env })

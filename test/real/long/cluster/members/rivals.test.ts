@@ -8,6 +8,7 @@ import { freePorts } from '../../../../../scripts/harness/ports.ts'
 import { ClusterProcesses, type SidecarProcess, type Status } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { command } from '../../../../tools/cluster/command.ts'
+import { soakTest } from '../../../../tools/variants.ts'
 
 // The cluster replaces a lost member after 30 times the election timeout.
 const timings = { ELECTION_TIMEOUT_MIN_MS: '300', ELECTION_TIMEOUT_MAX_MS: '600', HEARTBEAT_INTERVAL_MS: '100' }
@@ -141,30 +142,33 @@ test('a node that is reverted to the time when it was the only voter accepts no 
   await accepts(n1, 'again')
 })
 
-test('when all machines are reverted to different times, the messages lead to a cluster with the newest data', async () => {
-  cluster = await ClusterProcesses.start({ size: 3, env })
-  await cluster.serve()
-  const [n1, n2, n3] = cluster.sidecars as [SidecarProcess, SidecarProcess, SidecarProcess]
-  for (const node of cluster.sidecars) {
-    await accepts(n1, `before-${node.id}`)
-    await cluster.kill(node.id, 'SIGTERM')
-    await cp(node.dataDir, `${node.dataDir}.image`, { recursive: true })
-    cluster.start(node.id)
-    for (const each of cluster.sidecars) await accepts(each, 'all')
-  }
-  for (const { id } of cluster.sidecars) await cluster.kill(id, 'SIGTERM')
-  for (const { id, dataDir } of cluster.sidecars) {
-    await rename(dataDir, `${dataDir}.newest`)
-    await rename(`${dataDir}.image`, dataDir)
-    cluster.start(id)
-  }
-  assert.deepEqual(await Promise.all([n1, n2].map(({ id }) => cluster.exit(id))), [65, 65])
-  for (const { log } of [n1, n2])
-    assert.match(log.join(''), /If no member accepts writes, keep all directories, and run `raft-sidecar recover`/)
-  await recoverAlone(n3)
-  cluster.start(n3.id)
-  await accepts(n3, 'recovered')
-  for (const node of [n1, n2]) await rejoin(node)
-  for (const node of [n1, n2]) await accepts(node, 'again')
-  assert.equal((await fetch(`${n1.apiUrl}/v1/kv/before-n3`)).status, 200)
-})
+soakTest(
+  'when all machines are reverted to different times, the messages lead to a cluster with the newest data',
+  async () => {
+    cluster = await ClusterProcesses.start({ size: 3, env })
+    await cluster.serve()
+    const [n1, n2, n3] = cluster.sidecars as [SidecarProcess, SidecarProcess, SidecarProcess]
+    for (const node of cluster.sidecars) {
+      await accepts(n1, `before-${node.id}`)
+      await cluster.kill(node.id, 'SIGTERM')
+      await cp(node.dataDir, `${node.dataDir}.image`, { recursive: true })
+      cluster.start(node.id)
+      for (const each of cluster.sidecars) await accepts(each, 'all')
+    }
+    for (const { id } of cluster.sidecars) await cluster.kill(id, 'SIGTERM')
+    for (const { id, dataDir } of cluster.sidecars) {
+      await rename(dataDir, `${dataDir}.newest`)
+      await rename(`${dataDir}.image`, dataDir)
+      cluster.start(id)
+    }
+    assert.deepEqual(await Promise.all([n1, n2].map(({ id }) => cluster.exit(id))), [65, 65])
+    for (const { log } of [n1, n2])
+      assert.match(log.join(''), /If no member accepts writes, keep all directories, and run `raft-sidecar recover`/)
+    await recoverAlone(n3)
+    cluster.start(n3.id)
+    await accepts(n3, 'recovered')
+    for (const node of [n1, n2]) await rejoin(node)
+    for (const node of [n1, n2]) await accepts(node, 'again')
+    assert.equal((await fetch(`${n1.apiUrl}/v1/kv/before-n3`)).status, 200)
+  },
+)
