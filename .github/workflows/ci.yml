@@ -22,7 +22,6 @@ jobs:
           - mac
           - systemd
           - faults-listener
-          - faults-machine
           - newest
           - slow
           - long

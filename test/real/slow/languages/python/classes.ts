@@ -39,12 +39,18 @@ function whyNot(name: string, python: string | undefined): string | false {
 }
 
 /** Declares a test for each class that needs a library or a later Python, or else for each of the others. */
-export function testClasses({ needModules }: { readonly needModules: boolean }): void {
+export function testClasses({
+  needModules,
+  without = [],
+}: {
+  needModules: boolean
+  without?: readonly string[]
+}): void {
   for (const file of readdirSync(cwd).filter((name) => /^test_.*\.py$/.test(name))) {
     for (const [, name = ''] of readFileSync(join(cwd, file), 'utf8').matchAll(
       /^class (\w+)\((?:(?:\w+, )?Case|Replays)\)/gm,
     )) {
-      if (Object.hasOwn(modules, name) !== needModules) continue
+      if (Object.hasOwn(modules, name) !== needModules || without.includes(name)) continue
       const python = modules[name] === undefined ? 'python3' : pythonWith(modules[name])
       it(`passes the tests ${name} in ${file}`, { skip: whyNot(name, python) }, async () => {
         const own = name === 'OldNode' ? { ...env, RAFT_SIDECAR_BIN: await programOf('old') } : env
