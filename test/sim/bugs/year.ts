@@ -10,7 +10,7 @@ function inTest(file: string, title: string, planted: PlantedBug): PlantedBug {
 
 export const yearBugs: readonly PlantedBug[] = [
   inTest(
-    'long/year',
+    'soak/year',
     'in a year, nothing keeps growing',
     bug(
       'history of old queues never cleaned',
