@@ -3,9 +3,11 @@
 
 import { type TestFn, type TestOptions, test } from 'node:test'
 
+export const isSoak = process.env.ALL_VARIANTS === 'true'
+
 /** Returns the first value, or the second one in the soak. */
 export function orInSoak<Value>(inCi: Value, inSoak: Value): Value {
-  return process.env.ALL_VARIANTS === 'true' ? inSoak : inCi
+  return isSoak ? inSoak : inCi
 }
 
 interface DeclareTest {

@@ -20,7 +20,7 @@ import type { Store } from '../../../../src/server/store/store.ts'
 import { encodeLines } from '../../../../src/server/store/transaction-lines.ts'
 import { DrivenStore } from '../../../tools/store/driven-store.ts'
 import { setOf, storeFrom, textOf } from '../../../tools/store/store-kit.ts'
-import { orInSoak } from '../../../tools/variants.ts'
+import { isSoak, orInSoak } from '../../../tools/variants.ts'
 
 setFlagsFromString('--expose-gc')
 // Otherwise unused code would leave the heap together with the store.
@@ -420,7 +420,7 @@ const hasLittleText =
 const isSlowToFill = /^(groups that|stopping|links|short values|small waiting)|`expires`|a long label/
 
 for (const what of Object.keys(rows) as (keyof typeof rows)[]) {
-  if (orInSoak(isSlowToFill.test(what), false)) continue
+  if (!isSoak && isSlowToFill.test(what)) continue
   test(`${what} take no more heap than the stated factor allows`, async (t) => {
     for (const [name, alphabet] of Object.entries(alphabets)) {
       if (orInSoak(true, hasLittleText.test(what)) && !name.includes('apostrophe')) continue

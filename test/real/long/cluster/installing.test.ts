@@ -14,7 +14,7 @@ import { version } from '../../../../src/common/package.ts'
 import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
 import { firstExample, followFirstExample, installingCommands } from '../../../tools/cluster/first-example.ts'
 import { startDev, type } from '../../../tools/cluster/terminals.ts'
-import { orInSoak } from '../../../tools/variants.ts'
+import { soakTest } from '../../../tools/variants.ts'
 
 const run = promisify(execFile)
 const releases = join(project, 'node_modules/.cache/npm')
@@ -83,9 +83,7 @@ describe('the package', { skip }, () => {
     })
   }
 
-  if (orInSoak(true, false)) return
-
-  it('installs from a git URL with the flag that the manual names for npm 12', async (t) => {
+  soakTest('installs from a git URL with the flag that the manual names for npm 12', async (t) => {
     const folder = await temporaryDirectory(t)
     const [flag] = /--allow-git=\w+/.exec(readFileSync('docs/developing.md', 'utf8')) ?? assert.fail()
     await withNpm(12, folder, `npm install --prefix . ${flag} 'git+file://${clone}'`)

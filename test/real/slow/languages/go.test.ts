@@ -3,7 +3,7 @@ import { quick } from '../../../tools/languages/scenarios/quick.ts'
 import { random } from '../../../tools/languages/scenarios/random.ts'
 import { manyFailures } from '../../../tools/languages/scenarios/retention.ts'
 import { runScenarios } from '../../../tools/languages/scene.ts'
-import { orInSoak } from '../../../tools/variants.ts'
+import { isSoak, orInSoak } from '../../../tools/variants.ts'
 
 runScenarios(go, orInSoak(quick, { ...random, ...quick }))
-if (orInSoak(false, true)) runScenarios(go, manyFailures)
+if (isSoak) runScenarios(go, manyFailures)

@@ -3,7 +3,7 @@ import { quick } from '../../../tools/languages/scenarios/quick.ts'
 import { random } from '../../../tools/languages/scenarios/random.ts'
 import { manyFailures } from '../../../tools/languages/scenarios/retention.ts'
 import { runScenarios } from '../../../tools/languages/scene.ts'
-import { orInSoak } from '../../../tools/variants.ts'
+import { isSoak } from '../../../tools/variants.ts'
 
 runScenarios(typescript, { ...random, ...quick })
-if (orInSoak(false, true)) runScenarios(typescript, manyFailures)
+if (isSoak) runScenarios(typescript, manyFailures)

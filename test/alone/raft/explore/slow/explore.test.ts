@@ -1,14 +1,17 @@
-// Explores the Raft core in the scenarios that fit into about a minute, and tests the search itself.
+// Explores the Raft core in the scenarios that fit into about a minute, or in all of them in the soak.
+// Also tests the search itself.
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { isSoak } from '../../../../tools/variants.ts'
 import { Cluster } from '../cluster.ts'
 import { loadCore } from '../core.ts'
 import { type Scenario, scenarios } from '../scenarios.ts'
 import { explore, search } from '../search.ts'
 import { assertComplete, describeScenario } from '../suite.ts'
 
-for (const [name, scenario] of Object.entries(scenarios)) if (!scenario.isOnlyInSoak) describeScenario(name, scenario)
+for (const [name, scenario] of Object.entries(scenarios))
+  if (isSoak || !scenario.isOnlyInSoak) describeScenario(name, scenario)
 
 describe('the search', () => {
   const figure8 = scenarios['Figure 8 of the paper'] as Scenario

@@ -13,7 +13,7 @@ import type { Command } from '../../../../../scripts/harness/subprocess.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { printedBlocks, RecipeCluster } from '../../../../tools/apps/recipes/recipe-cluster.ts'
 import { whyNoGo, whyNoPython } from '../../../../tools/apps/service-process.ts'
-import { orInSoak } from '../../../../tools/variants.ts'
+import { isSoak } from '../../../../tools/variants.ts'
 import { HoldingProxy } from './holding-proxy.ts'
 
 async function preparePython(): Promise<Command> {
@@ -91,7 +91,7 @@ for (const [language, skip, prepare] of languages) {
       assert.equal((await mailsOf(cluster)).length, 2)
     })
 
-    if (orInSoak(language !== 'Python', false)) return
+    if (!isSoak && language !== 'Python') return
 
     it('writes only when a timer is due, and runs due timers in order before a command', async (t) => {
       const { cluster, proxy } = await startOne(t)

@@ -141,7 +141,7 @@ soakTest(
   },
 )
 
-soakTest('no exit code changes when an application describes itself wrongly', async (t) => {
+test('no exit code changes when an application describes itself wrongly', async (t) => {
   const status = statusOf(withInstances({ n1: { machineProblem: 'Its `version` is a text', knownVersion: null } }))
   assert.deepEqual(
     status.problems.map(({ name }) => name),

@@ -38,7 +38,10 @@ function whyNot(name: string, python: string | undefined): string | false {
   return command !== undefined && spawnSync(command[0], [command[1]]).status !== 0 && `needs ${command[0]}`
 }
 
-/** Declares a test for each class that needs a library or a later Python, or else for each of the others. */
+/**
+ * Declares a test for each class that needs a library or a later Python, or else for each of the others. Leaves out the
+ * classes that `without` names.
+ */
 export function testClasses({
   needModules,
   without = [],
