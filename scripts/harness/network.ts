@@ -2,8 +2,10 @@
 // holds back bytes and closes, as TCP does while packets are lost.
 
 import { once } from 'node:events'
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { readdirSync, readlinkSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
 import { connect, createServer, type Server, type Socket } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
 
 export interface Cut {
   /** The node's process, and the port of its relay. */
@@ -15,40 +17,50 @@ export interface Cut {
 
 interface Connection {
   readonly port: number
-  readonly callerPort: number
+  readonly caller: Socket
   readonly outward: Direction
   readonly back: Direction
+  /** The inode of the dialling socket, once it is known. All nodes have one address, so only this shows who dialled. */
+  inode?: string | undefined
 }
 
 export class Network {
   readonly #servers: Server[] = []
   readonly #connections = new Set<Connection>()
-  readonly #unjudged: Connection[] = []
   #cut: Cut | null = null
+  #isIdentifying = false
 
   /** Passes connections to `port` on to `nodePort`. */
   async relay(port: number, nodePort: number): Promise<void> {
     const server = createServer({ noDelay: true, allowHalfOpen: true }, (caller) => {
       const node = connect({ host: '127.0.0.1', port: nodePort, noDelay: true, allowHalfOpen: true })
-      const [outward, back] = [new Direction(caller, node), new Direction(node, caller)]
-      const connection = { port, callerPort: caller.remotePort ?? 0, outward, back }
+      const connection = { port, caller, outward: new Direction(caller, node), back: new Direction(node, caller) }
       this.#connections.add(connection)
       for (const socket of [caller, node]) {
         socket.on('close', () => caller.destroyed && node.destroyed && this.#connections.delete(connection))
       }
-      if (this.#cut !== null) this.#judgeLater(connection)
+      judge([connection], this.#cut)
+      if (!this.#isIdentifying) void this.#identifyCallers()
     })
     this.#servers.push(server)
     await once(server.listen(port, '127.0.0.1'), 'listening')
   }
 
   /**
-   * Nodes dial often during a cut, and a look at /proc is slow. One look for each connection would stall all relays.
+   * Runs in the background, because a busy machine takes seconds to list its sockets, and the relays of the healthy
+   * nodes must not stall. The list can miss a socket while others open and close, so it is read until all are found.
    */
-  #judgeLater(connection: Connection): void {
-    connection.outward.hold()
-    if (this.#unjudged.push(connection) > 1) return
-    setTimeout(() => judge(this.#unjudged.splice(0), this.#cut), 200)
+  async #identifyCallers(): Promise<void> {
+    this.#isIdentifying = true
+    const unknown = () => [...this.#connections].filter(({ inode, caller }) => inode === undefined && !caller.destroyed)
+    while (unknown().length > 0 && this.#servers.some(({ listening }) => listening)) {
+      await sleep(200)
+      const asked = unknown()
+      const inodes = await socketInodes()
+      for (const one of asked) one.inode = inodes.get(`${one.caller.remotePort}>${one.port}`)
+      judge(asked, this.#cut)
+    }
+    this.#isIdentifying = false
   }
 
   cut(cut: Cut): void {
@@ -59,8 +71,8 @@ export class Network {
   heal(): void {
     this.#cut = null
     for (const { outward, back } of this.#connections) {
-      outward.release()
-      back.release()
+      outward.setHeld(false)
+      back.setHeld(false)
     }
   }
 
@@ -80,13 +92,10 @@ class Direction {
     from.on('error', () => this.#pass(() => to.destroy()))
   }
 
-  hold(): void {
-    this.#held ??= []
-  }
-
-  release(): void {
-    for (const deliver of this.#held ?? []) deliver()
-    this.#held = null
+  setHeld(isHeld: boolean): void {
+    const waiting = this.#held ?? []
+    this.#held = isHeld ? waiting : null
+    if (!isHeld) for (const deliver of waiting) deliver()
   }
 
   #pass(deliver: () => void): void {
@@ -97,39 +106,38 @@ class Direction {
 
 function judge(connections: Iterable<Connection>, cut: Cut | null): void {
   if (cut === null) return
-  const own = connectionsUnlessEnded(cut.pid)
+  const files = openFilesOf(cut.pid)
   const [isDeaf, isMute] = [cut.kind !== 'mute', cut.kind !== 'deaf']
-  for (const { port, callerPort, outward, back } of connections) {
-    const [isCalled, isCaller] = [port === cut.port, own.has(`${callerPort}>${port}`)]
-    if ((isCaller && isDeaf) || (isCalled && isMute)) back.hold()
-    if ((isCalled && isDeaf) || (isCaller && isMute)) outward.hold()
-    else outward.release()
+  for (const connection of connections) {
+    const { port, inode, outward, back } = connection
+    if (port === cut.port) {
+      outward.setHeld(isDeaf)
+      back.setHeld(isMute)
+      continue
+    }
+    // An unknown caller may be the node.
+    const mayBeCaller = inode === undefined || files.has(`socket:[${inode}]`)
+    outward.setHeld(mayBeCaller && isMute)
+    back.setHeld(mayBeCaller && isDeaf)
   }
 }
 
-/** The node may be killed while it is cut off, as at the end of a test. It then has no connections. */
-function connectionsUnlessEnded(pid: number): Set<string> {
+/** The inodes of all TCP sockets of the machine, by `own port>other port`. */
+async function socketInodes(): Promise<Map<string, string | undefined>> {
+  const portOf = (address = '') => Number.parseInt(address.slice(-4), 16)
+  const rows = (await readFile('/proc/net/tcp', 'utf8')).split('\n').map((line) => line.trim().split(/ +/))
+  return new Map(rows.map((row) => [`${portOf(row[1])}>${portOf(row[2])}`, row[9]]))
+}
+
+/** The node may be killed while it is cut off, as at the end of a test. It then has no files. */
+function openFilesOf(pid: number): Set<string | null> {
   try {
-    return connectionsOf(pid)
+    return new Set(readdirSync(`/proc/${pid}/fd`).map((fd) => targetOf(`/proc/${pid}/fd/${fd}`)))
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     if (code === 'ENOENT' || code === 'ESRCH') return new Set()
     throw error
   }
-}
-
-/** Connections of a process, as `own port>other port`. All nodes have one address, so only this shows which dialled. */
-function connectionsOf(pid: number): Set<string> {
-  const open = new Set(readdirSync(`/proc/${pid}/fd`).map((fd) => targetOf(`/proc/${pid}/fd/${fd}`)))
-  const portOf = (address = '') => Number.parseInt(address.slice(-4), 16)
-  const rows = readFileSync(`/proc/${pid}/net/tcp`, 'utf8')
-    .split('\n')
-    // State 01 is ESTABLISHED.
-    .filter((line) => line.includes(' 01 '))
-    .map((line) => line.trim().split(/ +/))
-  return new Set(
-    rows.filter((row) => open.has(`socket:[${row[9]}]`)).map((row) => `${portOf(row[1])}>${portOf(row[2])}`),
-  )
 }
 
 /** Null when the descriptor was closed meanwhile. */

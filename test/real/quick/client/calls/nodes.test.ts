@@ -1,5 +1,5 @@
 // How a client reads its addresses, and which node gets which call. Real faults:
-// test/real/long/cluster/several-addresses.test.ts
+// test/real/long/quiet/several-addresses.test.ts
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
