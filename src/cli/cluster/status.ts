@@ -6,7 +6,7 @@ import { columns } from '../terminal.ts'
 import type { ServiceReport, Sightings } from './observe/report.ts'
 import { hasReturned } from './plan/apply.ts'
 import { listNames } from './plan/plan.ts'
-import { dataCopies, dataHolders, guideAmong, recoveryChoices, type SeenMachine } from './plan/survey.ts'
+import { dataCopies, dataHolders, guideAmong, recoveryChoices, releaseOf, type SeenMachine } from './plan/survey.ts'
 import type { ClusterOutline } from './read-file.ts'
 
 /** The machines that have reported, without the removed ones. */
@@ -29,7 +29,7 @@ export function clusterStatus(outline: ClusterOutline, seen: Sightings): Printed
       id,
       reachable: report !== null,
       removed: isRemoved,
-      release: report?.installed?.release ?? null,
+      release: (report && releaseOf({ ...report, id })) ?? null,
       state: isRemoved && report === null ? 'removed' : state,
       role: report?.node?.role ?? null,
       cluster: report?.data?.cluster ?? null,

@@ -41,6 +41,16 @@ test('the previous release is upgraded one node at a time', async () => {
   assert.equal(changes, 'n2 restart, n3 restart, n1 restart')
 })
 
+test('a node counts with the release that it runs, after its package was replaced', async () => {
+  const site = await clusterOf(floorRelease, floorVersion)
+  for (const machine of site.world.machines) machine.installed = debOf(0)
+  assert.equal(site.status().split(` ${floorRelease} `).length, 4)
+  const { steps, changes } = await succeeds(site)
+  assert.equal(steps[0], 'n1 back-up')
+  assert.equal(changes, 'n2 restart, n3 restart, n1 restart')
+  assert.equal(site.status().includes(floorRelease), false)
+})
+
 test('an older release is refused until its last node has stopped, and then all nodes start', async () => {
   const site = await clusterOf(tooOld, floorVersion)
   await refuses(site, olderNode('n1'), { dryRun: true })

@@ -4,7 +4,16 @@ import type { ClusterFile } from '../file.ts'
 import { refuseStrangeCertificates } from './certificates.ts'
 import { type CommandPlan, listNames, PlanRefusal, refusePlan, stepOn, waitStep } from './plan.ts'
 import type { SharedSecretPlan } from './secrets.ts'
-import { backupStep, backupSteps, changeFor, copyNotes, type MachineChange, renewsExpired, setUpStep } from './setup.ts'
+import {
+  backupStep,
+  backupSteps,
+  changeFor,
+  changesPackage,
+  copyNotes,
+  type MachineChange,
+  renewsExpired,
+  setUpStep,
+} from './setup.ts'
 import {
   dataHolders,
   describeData,
@@ -90,7 +99,7 @@ function sortMachines(cluster: WorkingCluster): Situation {
     kept: running.filter((change) => !restarting.includes(change)),
     running,
     pauses,
-    isUpgrade: members.some(({ installed, listed }) => installed?.build !== listed.package.build),
+    isUpgrade: members.some(changesPackage),
   }
 }
 
@@ -220,6 +229,7 @@ function oneByOne(changes: readonly MachineChange[], marksRestart: boolean): Sta
 function notesOn(situation: Situation): readonly string[] {
   const { file, wanted, secrets, joining, restarting, pauses, isUpgrade } = situation
   const lacksBackup = isUpgrade && backUpBeforeUpgrade(situation).flat().length === 0
+  const sharing = wanted.filter((each) => each.hasOtherServices && each.installed?.build !== each.listed.package.build)
   return [
     ...secrets.notes,
     ...copyNotes(file, wanted),
@@ -227,6 +237,8 @@ function notesOn(situation: Situation): readonly string[] {
       data ? [`${id} returns with ${describeData(data)}. What only those files hold stays out of the cluster.`] : [],
     ),
     lacksBackup && 'No machine can take a backup before this upgrade, because no hooks answer.',
+    sharing.length > 0 &&
+      `Other services on ${listNames(sharing)} share the program, and get the new one at their next restart. Give their files the same \`package\`, and apply them next.`,
     pauses && 'Certificates have expired, so these nodes restart together. Writes pause for some seconds.',
     restarting.length > 0 && wanted.length < 3 && 'With fewer than three voters, writes pause during each restart.',
     joining.some(({ setup }) => setup.settings.APP_WEBHOOK_URL) &&

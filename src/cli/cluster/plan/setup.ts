@@ -19,7 +19,7 @@ import {
 import { hasPlaceholder } from '../hidden-secrets.ts'
 import { listNames, type MachineSetup, type PlanStep, refusePlan, type SetUpAction } from './plan.ts'
 import { type SharedSecretPlan, secretsFor, tokensNamed } from './secrets.ts'
-import type { SeenMachine, WantedMachine } from './survey.ts'
+import { releaseOf, type SeenMachine, type WantedMachine } from './survey.ts'
 
 export interface MachineChange {
   readonly machine: WantedMachine
@@ -31,7 +31,7 @@ export interface MachineChange {
 }
 
 export function changeFor(file: ClusterFile, machine: WantedMachine, shared: SharedSecretPlan): MachineChange {
-  const { listed, installed, secrets: own } = machine
+  const { listed, secrets: own } = machine
   const settings = Object.fromEntries(Object.entries(listed.settings).filter(([, value]) => value !== ''))
   // `none` stays, because the node would not start without it while its snapshot holds the state of the hooks.
   if (machine.settings.APP_URL) settings.APP_URL ??= 'none'
@@ -45,10 +45,10 @@ export function changeFor(file: ClusterFile, machine: WantedMachine, shared: Sha
   const secrets = secretsFor(machine, shared)
   const afterBackup = file.afterBackup ?? (machine.hasOtherServices ? machine.afterBackup : null)
   const backupLog = file.backupLog ?? 'with-backups'
-  const build = installed?.release === listed.package.release ? 'another build of ' : ''
+  const release = releaseOf(machine)
+  const build = release === listed.package.release ? 'another build of ' : ''
   const restartFor = [
-    installed?.build !== listed.package.build &&
-      `package: ${installed?.release ?? '(none)'} -> ${build}${listed.package.release}`,
+    changesPackage(machine) && `package: ${release ?? '(none)'} -> ${build}${listed.package.release}`,
     ...Object.keys({ ...settings, ...machine.settings }).map(
       (name) =>
         settings[name] !== machine.settings[name] && describeChange(name, machine.settings[name], settings[name]),
@@ -74,6 +74,11 @@ export function changeFor(file: ClusterFile, machine: WantedMachine, shared: Sha
     machine.setUp === 'by-hand' && 'the file manages this machine from now on',
   ].filter((each) => each !== false)
   return { machine, setup: { package: listed.package, settings, secrets, afterBackup, backupLog }, restartFor, others }
+}
+
+export function changesPackage(machine: WantedMachine): boolean {
+  const { installed, listed, needsRestart } = machine
+  return installed?.build !== listed.package.build || (needsRestart && releaseOf(machine) !== listed.package.release)
 }
 
 export function renewsExpired({ machine, setup }: MachineChange): boolean {

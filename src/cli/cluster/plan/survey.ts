@@ -52,6 +52,11 @@ export function surveyMachines(file: ClusterFile, seen: Sightings, gone: readonl
   return { wanted, removed }
 }
 
+/** A node keeps running its release after an operator or another service has replaced the package. */
+export function releaseOf({ id, releases, installed }: SeenMachine): string | undefined {
+  return releases?.[id] ?? installed?.release
+}
+
 function ownerOf({ data, settings }: ServiceReport): string | undefined {
   return data?.owner ?? settings.NODE_ID
 }

@@ -103,9 +103,10 @@ export async function checkFailingSteps(world: World): Promise<void> {
 }
 
 export async function checkSecondService(world: World): Promise<void> {
+  const { file } = world
+  await world.giveOperator(await debOf(previousRelease), deb)
   await world.install()
-  await world.smoothStep('Add a second service, and turn it off', async () => {
-    const { file } = world
+  await world.smoothStep('Add a second service', async () => {
     const before = await world.pids()
     const settings = { API_LISTEN: '127.0.0.1:5001', STATUS_LISTEN: '0.0.0.0:5002' }
     world.file = { ...structuredClone(file), name: 'payments', settings }
@@ -115,6 +116,20 @@ export async function checkSecondService(world: World): Promise<void> {
     world.file = file
     await world.cluster('apply --new --file payments.yaml')
     await world.each('raft-sidecar status --instance payments --wait')
+    assert.deepEqual(await world.pids(), before)
+  })
+  await world.smoothStep(
+    'The second service gets its backup, although the first has installed the package',
+    async () => {
+      await world.giveOperator(world.pathOf(deb))
+      assert.match(await world.follow('Upgrade'), /Other services on n1, n2, n3 share the program/)
+      assert.match(await world.cluster('status --file payments.yaml'), RegExp(`^n1 +${previousRelease} `, 'm'))
+      assert.match(await world.cluster('apply --file payments.yaml'), /^1\. n\d: take a backup before the upgrade$/m)
+      assert.match(await world.cluster('status --file payments.yaml'), RegExp(`^n1 +${version} `, 'm'))
+    },
+  )
+  await world.smoothStep('Turn the second service off', async () => {
+    const before = await world.pids()
     await world.each('systemctl disable --now raft-sidecar@payments raft-sidecar-backup@payments.timer')
     assert.deepEqual(await world.pids(), before)
   })
