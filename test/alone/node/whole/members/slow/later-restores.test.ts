@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { RestoreRecorder } from '../../../../../../src/server/node/members/restore-recorder.ts'
 import type { Visited } from '../../../../../../src/server/node/ports.ts'
 import { findProblems } from '../../../../../../src/server/node/status/diagnosis.ts'
 import { beginningAfter, timeOfBeginning } from '../../../../../../src/server/raft/beginning.ts'
@@ -151,6 +152,18 @@ test('a leader beside a restore keeps leading, and writes one entry as soon as i
     await kit.advanceAnswered(3000, 'n2')
     assert.deepEqual([kit.lastIndex, kit.node.leader()?.self], [before + 1, true])
   }
+})
+
+// Seed 757096511 of the simulator: the entry had no deadline, and waited for any tick.
+test('the entry that outlasts a restore is due when the clock passes that restore, and only once', () => {
+  const after = begunAt(todayMs + 5000)
+  const lastTimes = { timestampMs: todayMs }
+  const core = { raft: { log: { lastTimes } }, unixMs: () => timeOfBeginning(after) - 70 }
+  const recorder = new RestoreRecorder(core as never, { others: [{ after }] } as never, () => assert.fail('too early'))
+  recorder.tick(1000)
+  assert.equal(recorder.dueMs(1000), 1070)
+  lastTimes.timestampMs = timeOfBeginning(after)
+  assert.equal(recorder.dueMs(1000), Number.POSITIVE_INFINITY)
 })
 
 test('a restored node does not advise its own reset until the old members have a leader', async () => {
