@@ -1,6 +1,7 @@
 // The part of a history that uses sessions, locks, queues and schedules. After the faults, all their work must end
 // within a bound, and leave no session behind.
 
+import { isVoter } from '../../../src/server/raft/configuration.ts'
 import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
 import type { Member } from '../member.ts'
 import { exceededLimit } from '../model/jobs/adding.ts'
@@ -126,7 +127,7 @@ export class Coordination {
    */
   #awaitTimeOfLog(member: Member): void {
     const { world, model } = this.#stage
-    const aheadMs = () => model.now.timestampMs - member.clock.unixMs
+    const aheadMs = () => model.now.timestampMs - this.#unixMsOfVoters()
     this.#await('a frozen time is reported', boundMs, () =>
       aheadMs() <= unreportedMs || reports(member.node, 'time-ahead') ? [] : [member.id],
     )
@@ -134,6 +135,14 @@ export class Coordination {
       world.reached('frozen time reported')
       world.suspendedMs += aheadMs()
     } else world.run(world.nowMs + Math.max(aheadMs(), 0) / world.pace, () => false)
+  }
+
+  /** The median of the running voters' clocks. A single wrong clock does not stop the timestamps. */
+  #unixMsOfVoters(): number {
+    const { members, invariants } = this.#stage
+    const voters = members.filter(({ id, isRunning }) => isRunning && isVoter(invariants.configuration, id))
+    const times = voters.map(({ clock }) => clock.unixMs).sort((a, b) => a - b)
+    return times[times.length >> 1] ?? Number.POSITIVE_INFINITY
   }
 
   /**

@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { floorVersion } from '../../../../src/common/cluster-version.ts'
-import { isMember } from '../../../../src/server/raft/configuration.ts'
+import { isMember, isVoter } from '../../../../src/server/raft/configuration.ts'
+import { Coordination } from '../../coordination/coordination.ts'
 import { isApplied, Stage } from '../../coordination/stage.ts'
 import { watchGaining } from '../../gaining.ts'
 import type { Member } from '../../member.ts'
@@ -197,6 +198,69 @@ test('a member without a vote that gets one entry in each slow message gains unt
     assert.equal(isGaining(), false)
   })
 })
+
+// Seed 757096820: the member repeated each request before its answer had arrived, so the link carried all entries twice.
+test('a member without a vote stops asking twice when each batch of entries takes seconds', () => {
+  const calm = calmProfile(4)
+  return Scene.play({ ...calm, learners: 1, raft: { ...calm.raft, maxMessageBytes: 20_000 } }, (scene) => {
+    const learner = scene.members[3] as Member
+    const leader = scene.untilManaged()
+    scene.run(3000)
+    const writes = 400
+    let sent = 0
+    scene.watchers.push({
+      sent(message) {
+        if (message.type === 'CommittedEntries') sent += message.entries.length
+      },
+    })
+    for (const { id } of scene.members) scene.network.clog(id, learner.id, 2000)
+    for (let count = 0; count < writes; count++) assert.ok(scene.result(scene.write(leader, 1000)))
+    // A call that waits makes the member ask again, for an immediate answer.
+    const call = () => {
+      void scene.write(learner, 1)
+      if (sent < writes) scene.world.after(scene.world.nature, 7000, call)
+    }
+    call()
+    scene.until('the learner has caught up', () => learner.isAt(scene.invariants.commitIndex), 200_000)
+    assert.ok(sent < 1.2 * writes, `${sent} entries were sent`)
+  })
+})
+
+// The same seed: the leader sent the log to the newcomer, which also fetched it, and the link could not carry both.
+test('a newcomer gets its vote over a link of which the writes take most', () => {
+  const calm = calmProfile(2)
+  return Scene.play({ ...calm, raft: { ...calm.raft, maxMessageBytes: 50_000 } }, (scene) => {
+    const leader = scene.untilManaged()
+    for (let count = 0; count < 100; count++) assert.ok(scene.result(scene.write(leader, 1000)))
+    const write = () => {
+      void scene.write(leader, 1000)
+      scene.world.after(scene.world.nature, 220, write)
+    }
+    write()
+    void scene.operator.add('w3', scene.world.random('newcomer'))
+    scene.until('the newcomer is added', () => scene.members.length === 3)
+    const newcomer = scene.members[2] as Member
+    for (const { id } of scene.members) scene.network.narrow(id, newcomer.id, 10)
+    // The newcomer must fetch from the leader, so that both streams share one link.
+    for (const { id } of scene.members.slice(0, 2)) if (id !== leader.id) scene.network.block(id, newcomer.id, true)
+    newcomer.start()
+    scene.until('it votes', () => isVoter(scene.invariants.configuration, newcomer.id), 300_000)
+  })
+})
+
+// Seed 757098050, a false alarm of the checker: it judged by the clock of one member, which was 77 s behind.
+test('one late clock does not count as a frozen time', () =>
+  Scene.play(calmProfile(3), (scene) => {
+    scene.untilManaged()
+    const [late, ...others] = scene.members as [Member, ...Member[]]
+    const coordination = new Coordination(new Stage(scene.world, scene.members, scene.invariants), scene.network)
+    scene.watchers.push(coordination.beliefs)
+    coordination.start({ ...calmProfile(3), faults: new Set() })
+    coordination.heal()
+    late.clock.jump(-77_000)
+    coordination.complete([late, ...others], { isGaining: () => false, outpaced: () => [] })
+    assert.equal(scene.world.violation, null)
+  }))
 
 // Seed 610414550: each call of the machine began another order, until these filled the links to the leader.
 test('a member asks for the return of a departed machine with one order at a time', () =>
