@@ -199,7 +199,7 @@ test('a member without a vote that gets one entry in each slow message gains unt
   })
 })
 
-// Seed 757096820: the member repeated each request before its answer had arrived, so the link carried all entries twice.
+// Seed 757096820: the member repeated requests whose answers were on their way, so the link carried entries twice.
 test('a member without a vote stops asking twice when each batch of entries takes seconds', () => {
   const calm = calmProfile(4)
   return Scene.play({ ...calm, learners: 1, raft: { ...calm.raft, maxMessageBytes: 20_000 } }, (scene) => {
