@@ -87,6 +87,15 @@ test('a redelivery fails when its commands leave the log while the new position 
   assert.deepEqual(await listener.redeliver(2, 5000), { outcome: 'failing', reason })
 })
 
+// Seed 596701168: the same, for a redelivery from the beginning.
+test('a redelivery of all commands fails when they leave the log while the new position is saved', async () => {
+  const { disk, start, compact } = setUp(6)
+  const listener = await start()
+  Object.defineProperty(disk, 'isFull', { get: () => void compact(6, 6) })
+  const reason = 'The listener misses the commands after 0 through 6, which have left the log'
+  assert.deepEqual(await listener.redeliver(0, 5000), { outcome: 'failing', reason })
+})
+
 // Seed 960812720: the operator heard that there was nothing to deliver.
 test('a redelivery is refused when its commands have left the log, also if the store has no record of them', async () => {
   const { route, disk, start, compact } = setUp(6)

@@ -23,14 +23,15 @@ export async function passGap(source: ListenerSource, parts: ListenerParts): Pro
   // No command is missing if the last delivered command is also the last command before `start`. Two positions of 0
   // prove nothing, because 0 may stand for unrecorded commands from before release 0.7.
   if (isWhole || (start.position === position && position > 0)) return place.move(start)
+  if (start.position === position) return place.move({ ...start, missed: 1 })
+  const sentence = `The listener misses the commands after ${position} through ${start.position}, which have left the log`
+  parts.redelivery.report({ outcome: 'failing', reason: sentence })
   // Do not warn of missed commands if nothing was delivered yet. An index saved before this cluster began counts as
   // nothing delivered, unless a restore or a recovery has carried over the old cluster's commands.
   const isFirstDelivery = index === 0 || (index < beginning.index && kept === null)
-  if (isFirstDelivery || start.position === position) return place.move({ ...start, missed: 1 })
+  if (isFirstDelivery) return place.move({ ...start, missed: 1 })
   place.move({ ...start, missed: 1, missedAtMs: Math.max(Math.round(clock.unixMs()), 1) })
-  const sentence = `The listener misses the commands after ${position} through ${start.position}, which have left the log`
   logger.warn({ event: 'listener-missed' }, sentence)
-  parts.redelivery.report({ outcome: 'failing', reason: sentence })
 }
 
 /** Reads the next batch from the commands that a restore or a recovery has kept. They come before the log. */
