@@ -20,7 +20,10 @@ interface Connection {
   readonly caller: Socket
   readonly outward: Direction
   readonly back: Direction
-  /** The inode of the dialling socket, once it is known. All nodes have one address, so only this shows who dialled. */
+  /**
+   * The inode of the caller's socket, or undefined until it has been looked up. All nodes share one IP address, so the
+   * relay identifies the calling node by finding this inode among its open files.
+   */
   inode?: string | undefined
 }
 
@@ -115,7 +118,7 @@ function judge(connections: Iterable<Connection>, cut: Cut | null): void {
       back.setHeld(isMute)
       continue
     }
-    // An unknown caller may be the node.
+    // Until the caller is identified, assume that it is the node that is cut off.
     const mayBeCaller = inode === undefined || files.has(`socket:[${inode}]`)
     outward.setHeld(mayBeCaller && isMute)
     back.setHeld(mayBeCaller && isDeaf)

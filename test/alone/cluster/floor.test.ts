@@ -41,7 +41,7 @@ test('the previous release is upgraded one node at a time', async () => {
   assert.equal(changes, 'n2 restart, n3 restart, n1 restart')
 })
 
-test('a node counts with the release that it runs, after its package was replaced', async () => {
+test('status and apply use the running release when a newer package is already installed', async () => {
   const site = await clusterOf(floorRelease, floorVersion)
   for (const machine of site.world.machines) machine.installed = debOf(0)
   assert.equal(site.status().split(` ${floorRelease} `).length, 4)

@@ -87,7 +87,7 @@ test('a redelivery fails when its commands leave the log while the new position 
   assert.deepEqual(await listener.redeliver(2, 5000), { outcome: 'failing', reason })
 })
 
-// Seed 596701168: the same, for a redelivery from the beginning.
+// Seed 596701168: the operator asked for all commands, and heard that there was nothing to deliver.
 test('a redelivery of all commands fails when they leave the log while the new position is saved', async () => {
   const { disk, start, compact } = setUp(6)
   const listener = await start()

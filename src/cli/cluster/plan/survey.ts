@@ -52,7 +52,7 @@ export function surveyMachines(file: ClusterFile, seen: Sightings, gone: readonl
   return { wanted, removed }
 }
 
-/** A node keeps running its release after an operator or another service has replaced the package. */
+/** The release that the node runs, or else the installed one. A new package takes effect only at a restart. */
 export function releaseOf({ id, releases, installed }: SeenMachine): string | undefined {
   return releases?.[id] ?? installed?.release
 }

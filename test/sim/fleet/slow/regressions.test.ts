@@ -215,7 +215,7 @@ test('a member without a vote stops asking twice when each batch of entries take
     })
     for (const { id } of scene.members) scene.network.clog(id, learner.id, 2000)
     for (let count = 0; count < writes; count++) assert.ok(scene.result(scene.write(leader, 1000)))
-    // A call that waits makes the member ask again, for an immediate answer.
+    // A write through the member makes it repeat its open request as an eager one.
     const call = () => {
       void scene.write(learner, 1)
       if (sent < writes) scene.world.after(scene.world.nature, 7000, call)
@@ -226,8 +226,8 @@ test('a member without a vote stops asking twice when each batch of entries take
   })
 })
 
-// The same seed: the leader sent the log to the newcomer, which also fetched it, and the link could not carry both.
-test('a newcomer gets its vote over a link of which the writes take most', () => {
+// Seed 757096820: the leader sent the log to the newcomer, which also fetched it, and the link could not carry both.
+test('a newcomer becomes a voter although the writes use most of its bandwidth', () => {
   const calm = calmProfile(2)
   return Scene.play({ ...calm, raft: { ...calm.raft, maxMessageBytes: 50_000 } }, (scene) => {
     const leader = scene.untilManaged()
