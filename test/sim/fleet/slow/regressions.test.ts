@@ -222,7 +222,7 @@ test('a member without a vote stops asking twice when each batch of entries take
     }
     call()
     scene.until('the learner has caught up', () => learner.isAt(scene.invariants.commitIndex), 200_000)
-    assert.ok(sent < 1.2 * writes, `${sent} entries were sent`)
+    assert.ok(sent >= writes && sent < 1.2 * writes, `${sent} entries were sent`)
   })
 })
 
