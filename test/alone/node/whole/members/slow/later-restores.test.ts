@@ -155,7 +155,7 @@ test('a leader beside a restore keeps leading, and writes one entry as soon as i
 })
 
 // Seed 757096511 of the simulator: the entry had no deadline, and waited for any tick.
-test('the leader's entry after a rival restore is due when its clock passes the restore time, and only once', () => {
+test('after a rival restore, one entry is due as soon as the clock passes the time of that restore', () => {
   const after = begunAt(todayMs + 5000)
   const lastTimes = { timestampMs: todayMs }
   const core = { raft: { log: { lastTimes } }, unixMs: () => timeOfBeginning(after) - 70 }
