@@ -205,7 +205,8 @@ test('a member without a vote stops asking twice when each batch of entries take
   return Scene.play({ ...calm, learners: 1, raft: { ...calm.raft, maxMessageBytes: 20_000 } }, (scene) => {
     const learner = scene.members[3] as Member
     const leader = scene.untilManaged()
-    scene.run(3000)
+    // At first, the leader itself still sends the log to the learner.
+    scene.run(30_000)
     const writes = 400
     let sent = 0
     scene.watchers.push({
