@@ -21,6 +21,8 @@ import { committedEntries, fetchEntries, managed, meet, wanted } from '../../fle
 
 const voters = ['n2', 'n3', 'n4', 'n5', 'n6']
 const sourceOf = (kit: NodeKit) => kit.sent('FetchEntries').at(-1)?.to
+/** Unlike `sourceOf`, it ignores a probe of another source. */
+const chosenBy = (kit: NodeKit) => kit.node.status().members.find(({ self }) => self)?.report?.source
 
 /** n2 leads. It and n5 are in the zone of this node. */
 async function standby(more: KitSetup = {}): Promise<NodeKit> {
@@ -118,7 +120,7 @@ describe('a member that stands by', () => {
       await kit.advance(1000)
       const { fetchId } = kit.sent('FetchEntries').findLast(({ to }) => to === working) ?? assert.fail()
       await kit.receive(committedEntries(kit, { from: working, fetchId }))
-      assert.equal(kit.node.status().members.find(({ self }) => self)?.report?.source, working)
+      assert.equal(chosenBy(kit), working)
     }
     const probes = kit.sent('FetchEntries').filter(({ to }, at) => at >= length && to !== working)
     assert.deepEqual([probes.map(({ to }) => to), wanted(kit).includes('n5')], [['n5', 'n5', 'n5'], true])
@@ -126,6 +128,45 @@ describe('a member that stands by', () => {
     await pass(kit, 2)
     assert.equal(sourceOf(kit), 'n5')
   })
+
+  // Seed 596700750: it returned to a voter that was behind, and got no entries for a quarter of the time.
+  test('keeps a source that works, until a better one that was behind names a leader again', async () => {
+    const kit = await standby()
+    const answer = (from: string, leader: string | null) => {
+      const { fetchId } = kit.sent('FetchEntries').findLast(({ to }) => to === from) ?? assert.fail()
+      return kit.receive(committedEntries(kit, { from, fetchId, leader }))
+    }
+    while (chosenBy(kit) === 'n5') {
+      await answer('n5', null)
+      await kit.advance(1000)
+    }
+    await kit.advance(tickMs)
+    const working = chosenBy(kit) ?? assert.fail()
+    for (let second = 0; second < 30; second++) {
+      await answer(working, 'n2')
+      await answer('n5', null)
+      await kit.advance(1000)
+      assert.equal(chosenBy(kit), working)
+    }
+    await answer('n5', 'n2')
+    await kit.advance(2000)
+    assert.equal(chosenBy(kit), 'n5')
+  })
+
+  // Seed 596701500: seven members in one zone asked only each other, long after an election in another zone.
+  for (const [helper, what, report] of [
+    ['n2', 'a voter whose last report is from the election', { source: 's0', leader: null }],
+    ['far', 'a member that names a leader', { source: 'n2', leader: 'n2' }],
+  ] as const)
+    test(`without a leader, prefers ${what} to its neighbours that have none`, async () => {
+      const neighbours = Array.from({ length: 8 }, (_, at) => `s${at}`)
+      const kit = await started(managed(voters, ['n1', 'far', ...neighbours], { zone: 'a' }))
+      for (const id of [...voters, 'far']) if (id !== helper) kit.transport.connected.delete(id)
+      await meet(kit, { [helper]: { zone: 'b', ...report } })
+      for (const id of neighbours) await meet(kit, { [id]: { zone: 'a', source: 'n1', leader: null } })
+      await kit.advance(2000)
+      assert.equal(chosenBy(kit), helper)
+    })
 
   test('fetches from the leader when it reaches no follower', async () => {
     const kit = await standby()
