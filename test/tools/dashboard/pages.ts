@@ -4,7 +4,9 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { after, type TestContext } from 'node:test'
-import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
+import { isDeepStrictEqual } from 'node:util'
+import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core'
+import { until } from '../../../scripts/harness/until.ts'
 import { openBrowser } from './browser.ts'
 
 /** Call it once in a file of tests. */
@@ -35,6 +37,18 @@ export async function show(page: Page, address: string): Promise<void> {
 
 export async function sees(page: Page, text: string | RegExp): Promise<void> {
   await page.getByText(text).first().waitFor()
+}
+
+/** Waits until the elements have exactly these texts. The parts of a page load and open in no fixed order. */
+export async function hasTexts(elements: Locator, expected: readonly string[]): Promise<void> {
+  let found: readonly string[] = []
+  await until(async () => {
+    found = await elements.allTextContents()
+    return isDeepStrictEqual(found, expected)
+  }).catch((error) => {
+    assert.deepEqual(found, expected)
+    throw error
+  })
 }
 
 export function rowsOf(page: Page, table: string) {

@@ -10,7 +10,7 @@ import { until } from '../../../../scripts/harness/until.ts'
 import { startSeats } from '../../../tools/cli/seats.ts'
 import { patiently, Stage } from '../../../tools/cluster/machine/stage.ts'
 import { skip } from '../../../tools/dashboard/browser.ts'
-import { assertFlawless, rowsOf, sees, usePages } from '../../../tools/dashboard/pages.ts'
+import { assertFlawless, hasTexts, rowsOf, sees, usePages } from '../../../tools/dashboard/pages.ts'
 import { soakTest } from '../../../tools/variants.ts'
 import { notebook } from '../cluster/machine/notebook.ts'
 
@@ -31,14 +31,14 @@ test('an operator follows a problem to the answers that differ, and repairs the 
   await page.getByRole('link', { name: 'See application' }).first().click()
   await sees(page, `"sold to ${markup}"`)
   await page.locator('pre').getByText(`{"seat":"D1","user":"${markup}"}`).waitFor()
-  assert.deepEqual(await rowsOf(page, `The answers to command ${index} differ`).allTextContents(), [
+  await hasTexts(rowsOf(page, `The answers to command ${index} differ`), [
     'n1"taken"',
     'n2"taken"',
     `n3outvoted"sold to ${markup}"Repair n3…Accept…`,
   ])
   await rowsOf(page, 'Instances').getByText('set aside').waitFor()
   await sees(page, 'Version in force1Waiting version2')
-  assert.deepEqual(await rowsOf(page, 'Instances').locator('[data-name=Version]').allTextContents(), ['2', '1', '1'])
+  await hasTexts(rowsOf(page, 'Instances').locator('[data-name=Version]'), ['2', '1', '1'])
   await rowsOf(page, 'Commands').first().getByText(markup).waitFor()
   await assertFlawless(page)
 
@@ -133,8 +133,7 @@ test('only an operator can skip a rejected command, and STATUS_LISTEN shows no c
       await sees(page, text)
     await page.locator('summary', { hasText: '422 rejected' }).first().click()
     await page.locator('.exchange pre').getByText('names no seat').waitFor()
-    const buttons = await page.locator('main button').allTextContents()
-    assert.deepEqual(buttons, role === 'operator' ? ['Skip…', 'Repair n3…', 'Accept…'] : [], role)
+    await hasTexts(page.locator('main button'), role === 'operator' ? ['Skip…', 'Repair n3…', 'Accept…'] : [])
     if (role !== 'operator') continue
     await assertFlawless(page)
     await button(page, 'Skip…').click()

@@ -7,7 +7,7 @@ import { ClusterProcesses } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { createClient } from '../../../../src/js/client/client.ts'
 import { skip } from '../../../tools/dashboard/browser.ts'
-import { assertFlawless, rowsOf, sees, show, usePages } from '../../../tools/dashboard/pages.ts'
+import { assertFlawless, hasTexts, rowsOf, sees, show, usePages } from '../../../tools/dashboard/pages.ts'
 import { startServer } from '../../../tools/delivery/test-server.ts'
 
 const openPage = usePages()
@@ -103,7 +103,7 @@ test('after 1,000 writes and a restart, an operator finds a command by its key a
   const deliveries = page.getByRole('list', { name: 'Deliveries' })
   for (const outcome of ['500 failed', '204 taken']) await deliveries.getByText(outcome).first().click()
   await deliveries.locator('pre').getByText('{"db":"down"}').waitFor()
-  assert.equal(await deliveries.locator('.json').last().textContent(), exact)
+  await hasTexts(deliveries.locator('li', { hasText: '204 taken' }).first().locator('.json'), [exact])
   assert.doesNotMatch(await deliveries.innerText(), /\\"|Redeliver/)
   listener.isFailing = false
   await until('the redelivery', () => listener.heard.includes('order-17'))
@@ -124,7 +124,7 @@ test('without an application, and beside queues, each command opens and can be f
   const rows = rowsOf(page, 'Commands')
   for (const at of [0, 1, 2, 3]) await rows.nth(at).locator('summary').click()
   await rows.nth(3).getByText('order-17').waitFor()
-  assert.deepEqual(await rows.locator('pre').allTextContents(), ['"numbered"', 'sell D1', 'AP8Q', exact])
+  await hasTexts(rows.locator('pre'), ['"numbered"', 'sell D1', 'AP8Q', exact])
   await rows.nth(2).getByText('3 bytes, in base64').waitFor()
   await rows.nth(0).getByText('Idempotency key, chosen by the client library').waitFor()
   assert.equal(await page.getByRole('button', { name: 'Redeliver' }).count(), 0)
@@ -135,7 +135,7 @@ test('without an application, and beside queues, each command opens and can be f
   await rows.locator('pre').getByText('"numbered"').waitFor()
   await search(page, 'order-17')
   await sees(page, 'Open in mails')
-  assert.equal(await rows.locator('pre').textContent(), exact)
+  await hasTexts(rows.locator('pre'), [exact])
   await search(page, 'order-18')
   await sees(page, 'No command has this idempotency key.')
   await page.getByRole('link', { name: 'See recent commands' }).click()

@@ -16,7 +16,7 @@ import { type Client, createClient } from '../../../../src/js/client/client.ts'
 import type { JobResponse as Job } from '../../../../src/server/api/jobs/job-response.ts'
 import { roles, type TokenRole } from '../../../../src/server/config/roles.ts'
 import { skip } from '../../../tools/dashboard/browser.ts'
-import { flawsOf, rowsOf, sees, show, usePages } from '../../../tools/dashboard/pages.ts'
+import { flawsOf, hasTexts, rowsOf, sees, show, usePages } from '../../../tools/dashboard/pages.ts'
 import { startOrders } from './orders.ts'
 
 const openPage = usePages()
@@ -283,7 +283,7 @@ test('a waiting workflow names its wait, and says whether a message is accepted,
   await sees(page, 'waits for paid, 3 days left')
   await show(page, 'queues/waiting/jobs/a')
   await stepOf(page, 'paid').getByText('Times out').waitFor()
-  assert.deepEqual(await page.locator('[aria-current=step] b').allTextContents(), ['paid'])
+  await hasTexts(page.locator('[aria-current=step] b'), ['paid'])
   await stepOf(page, 'charge').locator('summary').press('Enter')
   await stepOf(page, 'charge').getByText('"receipt-1"').waitFor()
   await stepOf(page, 'settle').getByText('slept').waitFor()
@@ -549,7 +549,7 @@ test('a queue is paused, resumed and retried from its problems, configured, and 
 test('a queue that does not exist says so, and cannot be paused or deleted until it does', { skip }, async (t) => {
   const page = await open(t, 'queues/unused')
   for (const text of ['does not exist', 'No worker takes the jobs of this queue.']) await sees(page, text)
-  assert.deepEqual(await page.locator('.title button').allTextContents(), ['Settings…'])
+  await hasTexts(page.locator('.title button'), ['Settings…'])
   await client.queue('unused').add(1)
   for (const name of ['Pause', 'Delete…']) await page.getByRole('button', { name, exact: true }).waitFor()
 })

@@ -6,7 +6,7 @@ import type { Page } from 'playwright-core'
 import { ClusterProcesses } from '../../../../scripts/harness/processes.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { skip } from '../../../tools/dashboard/browser.ts'
-import { assertFlawless, rowsOf, sees, usePages } from '../../../tools/dashboard/pages.ts'
+import { assertFlawless, hasTexts, rowsOf, sees, usePages } from '../../../tools/dashboard/pages.ts'
 import { startServer } from '../../../tools/delivery/test-server.ts'
 
 const openPage = usePages()
@@ -50,8 +50,8 @@ test('a developer follows one problem of three listeners to the command and its 
   const index = await propose(markup, 'committed')
   await sees(page, /The listener gets no commands.*n2 and n3 have the same problem\./)
   await rowsOf(page, 'Commands').first().getByText('waits for the listener').waitFor()
-  assert.deepEqual(await page.locator('h2, .figures').allTextContents(), ['Recent commands', 'Queues', 'Members'])
-  assert.deepEqual(await page.locator('.dot.warning').allTextContents(), ['n1', 'n1', 'n2', 'n3'])
+  await hasTexts(page.locator('h2, .figures'), ['Recent commands', 'Queues', 'Members'])
+  await hasTexts(page.locator('.dot.warning'), ['n1', 'n1', 'n2', 'n3'])
   await assertFlawless(page)
 
   await page.getByRole('link', { name: 'See deliveries' }).click()
