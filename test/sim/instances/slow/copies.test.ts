@@ -5,7 +5,17 @@ import { test } from 'node:test'
 import { differingInstances } from '../../../../src/server/node/status/problems/differing-instances.ts'
 import { decodeState } from '../../invariants/state-text.ts'
 import type { Scene } from '../../scene.ts'
-import { findingOf, type Host, play, propose, proposeTelling, restart, setAside, untilApplied } from '../kit.ts'
+import {
+  findingOf,
+  type Host,
+  play,
+  propose,
+  proposeTelling,
+  restart,
+  setAside,
+  untilApplied,
+  untilEvent,
+} from '../kit.ts'
 import { whatIsUnnamed } from '../naming.ts'
 
 const shortLog = { raft: { maxLogEntries: 0 } }
@@ -350,4 +360,27 @@ test('a leader that is set aside withholds its snapshot until the disk of the ot
     right.disk.hungUntilMs = scene.world.nowMs + 600_000
     scene.result(scene.write(leader))
     assert.ok(scene.result(scene.write(leader)))
+  }))
+
+// Seed 596700750: the retries of 20 members were half of the entries of a cluster that committed five per second.
+test('a node proposes its copy only once while commits take several seconds', () =>
+  play(shortLog, (scene, leader, other, copy) => {
+    copy.crash()
+    propose(scene, leader)
+    compact(scene, leader, other)
+    let proposals = 0
+    scene.watchers.push({
+      sent(message) {
+        if (message.type !== 'ForwardedProposals' || message.from !== copy.id) return
+        proposals += message.proposals.filter(({ payload }) => Buffer.from(payload).includes('copy-instance')).length
+      },
+    })
+    copy.start()
+    untilEvent(scene, () => proposals > 0)
+    for (const { disk } of scene.members) disk.slowness = 5000
+    scene.run(1000)
+    for (const { disk } of scene.members) disk.slowness = 1
+    scene.run(15_000)
+    untilApplied(scene)
+    assert.equal(proposals, 1)
   }))
