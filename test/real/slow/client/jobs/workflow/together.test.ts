@@ -62,6 +62,23 @@ test('one retry runs all failed steps again, also nested ones, after later steps
   assert.deepEqual([later.mock.callCount(), reported('job-held')], [1, []])
 })
 
+// Seed 416734871 of the simulator: the stopped sleep counted as a failure that no retry undoes.
+test('a retry runs a step again that has failed in Promise.all, beside a together that still waited', async (t) => {
+  const { queue, add, wake, reaches } = start(t)
+  let isFixed = false
+  queue.work((_, { together, step, sleep }) => {
+    const paying = step('pay', () => (isFixed ? 'paid' : failing('declined')()), once)
+    const packing = step('pack', () => paying.catch(nextTurn).then(() => 'packed'))
+    return Promise.all([paying, packing, together(() => sleep('pause', '1h'))])
+  })
+  await add()
+  assert.equal((await reaches('failed')).failedStep, 'pay')
+  isFixed = true
+  await queue.retry('a')
+  await wake()
+  assert.deepEqual((await reaches('done')).result, ['paid', 'packed', [null]])
+})
+
 for (const place of ['in its branch', 'around together']) {
   test(`a retry does not run a failed step again after a refund ${place}`, async (t) => {
     const { queue, add, reaches } = start(t)
