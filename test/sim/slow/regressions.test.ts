@@ -19,7 +19,9 @@ import { differenceOf, ReferenceStore } from '../invariants/reference-store.ts'
 import type { Member } from '../member.ts'
 import { ModelApplication } from '../model/application.ts'
 import { calmProfile, Scene } from '../scene.ts'
+import { rejectedMark } from '../world/application.ts'
 import { Network } from '../world/network.ts'
+import { batches, damage } from '../world/rot.ts'
 import { Owner, World } from '../world/world.ts'
 
 // Seed 288: n1 led term 1, and later term 3. n2 received a late heartbeat of term 1 and refused it in term 3, with the
@@ -311,3 +313,28 @@ test('a voter that falls silent for all others moves no leadership', () =>
     scene.run(40_000)
     assert.equal(scene.leader?.node?.currentTerm, term)
   }))
+
+// Seed 416734421, a false alarm of the checker: it judged the answer of a process that had exited.
+test('a skip that finds the log damaged ends its node, and counts as unanswered', () => {
+  const calm = calmProfile(3)
+  const app = {
+    memory: 'durable',
+    lacksPositionHook: false,
+    offersSnapshots: true,
+    rejectedShare: 1,
+    rejecting: 'all',
+  } as const
+  return Scene.play({ ...calm, app, raft: { ...calm.raft, maxCachedBytes: 0 } }, (scene) => {
+    const member = scene.untilManaged()
+    const { disk, id, node } = member
+    const payload = Buffer.from(JSON.stringify({ op: 'set', key: 'a', value: rejectedMark }))
+    scene.result(node?.proposeCommitted({ kind: 'json', payload }, 5000))
+    scene.until('the command is rejected', () => Boolean(node?.status().application?.rejected))
+    assert.ok(scene.result(scene.write(member)))
+    scene.run(100)
+    for (const batch of batches(disk, `/${id}`)) damage(disk, `/${id}`, batch, null)
+    assert.ok(member.isRunning)
+    scene.result(member.lookAtRejected().then(() => true))
+    assert.ok(member.hasRefused)
+  })
+})
