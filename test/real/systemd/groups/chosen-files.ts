@@ -102,13 +102,21 @@ export async function checkChosenFiles(world: World, agent: 'present' | 'previou
     assert.ok(names.filter((name) => name.endsWith('.snapshot')).length <= 2, names.join())
     assert.equal(await balance(), '44')
   })
-  if (agent === 'previous') return
-  await world.step("The two releases of the command recognise each other's restores", async () => {
+  const earlier = (words: string) =>
+    world.paste(`/opt/tools/node package/dist/main.js cluster restore --yes --backup copies ${words}`)
+  await world.step("The previous release's command recognises a restore of this release", async () => {
     await world.giveOperator(await npmPackageOf(previousRelease), 'earlier.tgz')
     await world.paste('tar -xf earlier.tgz')
-    const earlier = (words: string) =>
-      world.paste(`/opt/tools/node package/dist/main.js cluster restore --yes --backup copies ${words}`)
     await onlyFinishes(() => earlier(`--until ${middle} --listener-at 0`))
+  })
+  if (agent === 'present') {
+    await world.step('It refuses the backups of a later cluster version, and changes nothing', async () => {
+      await world.unchanged(() => assert.rejects(earlier(`--until ${early}`), { stderr: /cannot be loaded/ }))
+      assert.equal(await balance(), '44')
+    })
+    return
+  }
+  await world.step("This release's command recognises a restore of the previous release", async () => {
     assert.match(await earlier(`--until ${early}`), /^Keeps /m)
     assert.equal(await balance(), '43')
     await onlyFinishes(() => restore(`--until ${early}`))
