@@ -13,7 +13,8 @@ import { createJson } from '../../../../../src/js/client/exact-json.ts'
 import { ok, problem, scene } from '../../../../tools/client/client-kit.ts'
 
 const hourMs = 3_600_000
-const offsetMs = hostOffsetMs() ?? 0
+/** A pause during a reading makes it too high. The client would then take the fake sidecar for another machine. */
+const offsetMs = Math.min(...Array.from({ length: 10 }, () => hostOffsetMs() ?? 0))
 const monotonicMs = () => nowMs() + offsetMs
 const held = { lock: 'a', claim: '1', fencingToken: 7 }
 const jobOf = (id: string) => ({ queue: 'q', id, token: 5, attempt: 1, group: null, data: 1 })
