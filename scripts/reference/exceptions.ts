@@ -107,7 +107,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'A workflow starts no new work until it has repeated its saved steps. This check is weaker with goroutines and threads. It also misses a step that was interrupted before its outcome was saved, so a release that forgot to raise its version can pass that step by.',
     'Of several failed jobs with the same [`unique` key](../jobs/unique-jobs.md), only the last to fail is retried. Delete the others, or the next retry runs their older data.',
     'When its node restarts, a worker whose client has several addresses gives up its jobs after 6 seconds instead of 9. To avoid that, let each process run one worker for each node, with a client that has only that address.',
-    'If a step fails in `Promise.all` or `Promise.race`, your `catch` starts at once, and only its steps wait for the other branches. If they cannot, the job is [held](../workflows/steps.md#when-a-job-is-held). That does not cover a branch that throws its own error, or awaits other I/O.',
+    'If a step fails in `Promise.all`, `Promise.race` or `asyncio.gather`, your `catch` starts at once, and only its steps wait for the other branches. If they cannot, the job is [held](../workflows/steps.md#when-a-job-is-held). That does not cover a branch that throws its own error, or awaits other I/O.',
     'A node waits up to `STOP_GRACE_MS` for its stopping workers. But it fails `/readyz` at once, so stop workers first if they connect through a load balancer that checks it.',
     'If daylight saving time skips 2:30, a daily schedule for 2:30 runs at the end of the gap.',
   ],

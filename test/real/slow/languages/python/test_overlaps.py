@@ -208,6 +208,20 @@ class Overlaps(Orders, Case):
 
         self.assert_held(lambda _: asyncio.gather(branch("a", None), branch("b", self.outlast_failure)), "undo-b", "")
 
+    def test_a_branch_that_returns_from_a_query_during_the_fallback_of_another_holds_the_job(self):
+        async def pay():
+            try:
+                await self.fail_step()
+            except JobError:
+                await self.job.step("invoice", asyncio.to_thread, until, lambda: bool(self.reports))
+
+        async def ship():
+            await self.slow("pack")
+            await self.outlast_failure()
+            await self.step("ship")
+
+        self.assert_held(lambda _: asyncio.gather(pay(), ship()), "ship", "pack")
+
     def test_branches_of_together_with_a_fallback_each_neither_wait_nor_hold_the_job(self):
         async def handle(job):
             async def branch(name, after):

@@ -7,7 +7,7 @@ import { testSeed } from '../../../../../scripts/harness/test-seed.ts'
 import { Random } from '../../../random.ts'
 import type { Scenarios } from '../../scene.ts'
 import { pathOf } from './programs.ts'
-import { type Round, Site, type Team, type Trial, teams } from './site.ts'
+import { hasOverlapped, type Round, Site, type Team, type Trial, teams } from './site.ts'
 
 const rounds: readonly Round[] = [
   { releases: [1, 1] },
@@ -47,13 +47,14 @@ function check(team: Team, all: readonly Trial[]): object {
     crashedInStep: count(({ effects }) => effects.some(({ isInDoubt }) => isInDoubt)),
     givenBack: count(({ wasGivenBack }) => wasGivenBack),
     held: count(({ holds }) => holds.length > 0),
+    overlapped: count(hasOverlapped),
   }
   for (const trial of trials) {
     const shown = JSON.stringify(trial)
     assert.ok(trial.isDone, `A job has not finished: ${shown}`)
     assert.ok(hasOnePath(trial), `A job has left its path: ${shown}`)
-    for (const { isRepaired, mayBeLate } of trial.holds)
-      assert.ok((team === 'forgetful' && !isRepaired) || mayBeLate, `A job was held needlessly: ${shown}`)
+    for (const { isRepaired, mayBeLate, isOverlap } of trial.holds)
+      assert.ok((team === 'forgetful' && !isRepaired) || mayBeLate || isOverlap, `A job was held needlessly: ${shown}`)
   }
   // The fixed order of the first round ensures this.
   if (team === 'forgetful') assert.ok(counts.held > 0, 'No job was held')

@@ -82,6 +82,25 @@ export async function repaired({ before, after, edit }: Program, saved: (name: s
   return (await saved(edit.second.name)) && (edit.first.fails || !(await saved(edit.first.name))) ? after : before
 }
 
+/**
+ * Whether the job may be held at this step, because it could belong to the handling of another branch's failure.
+ * That needs a failure among loose branches, which run as tasks of the handler and not with `together`.
+ */
+export function mayOverlap(root: Block, step: string): boolean {
+  const loose = root.parts.flatMap((part) => (part.kind === 'together' && part.isLoose ? [part.branches] : []))
+  const first = loose.findIndex((branches) => branches.some(({ parts }) => parts.some(fails)))
+  const hasStep = ({ parts, undo }: Block) =>
+    undo === step || parts.some((part) => 'name' in part && part.name === step)
+  return first >= 0 && loose.slice(first).flat().some(hasStep)
+}
+
+const fails = (part: Part) => part.kind === 'step' && part.fails === true
+
+/** Follows the advice of such a hold. */
+export function withoutLooseBranches(root: Block): Block {
+  return { ...root, parts: root.parts.map((part) => (part.kind === 'together' ? { ...part, isLoose: false } : part)) }
+}
+
 /** The names of the effects, each with those that must precede it. */
 export function pathOf(root: Block): ReadonlyMap<string, readonly string[]> {
   const path = new Map<string, readonly string[]>()
@@ -94,7 +113,7 @@ export function pathOf(root: Block): ReadonlyMap<string, readonly string[]> {
     }
     for (const inner of part.parts) {
       earlier = visit(inner, earlier)
-      if (inner.kind === 'step' && inner.fails) return visit({ kind: 'step', name: part.undo }, earlier)
+      if (fails(inner)) return visit({ kind: 'step', name: part.undo }, earlier)
     }
     return earlier
   }

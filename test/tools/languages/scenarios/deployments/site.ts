@@ -1,5 +1,5 @@
 // Runs the same programs for four teams, each with its own queue, on two drivers. In each round, the drivers run one
-// release each, until every job waits. Release 2 has the edit, and release 3 repairs a forgotten version.
+// release each, until every job waits. Release 2 has the edit, and release 3 repairs what has held a job.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { until } from '../../../../../scripts/harness/until.ts'
@@ -9,7 +9,15 @@ import type { Driver, Scope } from '../../protocol.ts'
 import type { Scene } from '../../scene.ts'
 import { hour } from '../steps.ts'
 import { type Effect, steer } from './handler.ts'
-import { type Block, order, type Program, randomProgram, repaired } from './programs.ts'
+import {
+  type Block,
+  mayOverlap,
+  order,
+  type Program,
+  randomProgram,
+  repaired,
+  withoutLooseBranches,
+} from './programs.ts'
 
 type Release = 1 | 2 | 3
 
@@ -28,13 +36,21 @@ export interface Round {
   readonly crashes?: boolean
 }
 
+interface Hold {
+  readonly reason: string
+  readonly isRepaired: boolean
+  /** The machine was so busy that a branch may have taken a second for its next call. */
+  readonly mayBeLate: boolean
+  /** The job has run loose branches, and one of them has reached a step after a failure. */
+  readonly isOverlap: boolean
+}
+
 /** One job. Its id is its position among all trials. */
 export interface Trial {
   readonly team: Team
   readonly program: Program
   readonly effects: Effect[]
-  /** `mayBeLate`: the machine was so busy that a branch may have taken a second for its next call. */
-  readonly holds: { readonly reason: string; readonly isRepaired: boolean; readonly mayBeLate: boolean }[]
+  readonly holds: Hold[]
   wasGivenBack: boolean
   isDone: boolean
 }
@@ -74,7 +90,11 @@ export class Site {
         const mayBeLate = this.#wasSlow && trial.program.before.parts.some(({ kind }) => kind === 'together')
         trial.isDone = state === 'done'
         if (held?.forNewerWorker) trial.wasGivenBack = true
-        else if (held) trial.holds.push({ reason: held.reason, isRepaired: releases.includes(3), mayBeLate })
+        else if (held) {
+          const isRepaired = releases.includes(3)
+          const isOverlap = !(isRepaired && hasOverlapped(trial)) && isDueToOverlap(trial.program, held.reason)
+          trial.holds.push({ reason: held.reason, isRepaired, mayBeLate, isOverlap })
+        }
       }
     })
   }
@@ -147,7 +167,8 @@ export class Site {
   async #handle(scope: Scope, driver: Driver, release: Release): Promise<void> {
     const { id } = scope.given
     const trial = this.#trial(id)
-    await steer(scope, await codeOf(trial, release, scope), {
+    const code = await codeOf(trial, release, scope)
+    await steer(scope, release === 3 && hasOverlapped(trial) ? withoutLooseBranches(code) : code, {
       driver,
       // No deployment follows the last release, so its sleeps need not outlast the round.
       sleepMs: release === 3 ? 1 : hour,
@@ -204,6 +225,13 @@ async function codeOf({ team, program }: Trial, release: Release, scope: Scope):
   if (release === 2) return program.after
   return await repaired(program, (name) => scope.call('saved', { name }))
 }
+
+function isDueToOverlap({ before, after }: Program, reason: string): boolean {
+  const step = /^a branch has reached "(.+)" while other code handles a failed step$/.exec(reason)?.[1]
+  return step !== undefined && (mayOverlap(before, step) || mayOverlap(after, step))
+}
+
+export const hasOverlapped = ({ holds }: Trial) => holds.some(({ isOverlap }) => isOverlap)
 
 async function isIdle(queue: Pick<Queue, 'info'>): Promise<boolean> {
   const { waiting, running, settings } = await queue.info()
