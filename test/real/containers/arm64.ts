@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { project, sidecarProgram } from '../../../scripts/build/compile.ts'
-import { arm64Root } from './engines/tools.ts'
+import { arm64Node, arm64Root } from './engines/tools.ts'
 import { type ContainerOperator, stage, untilPasses } from './operator.ts'
 
 export async function checkArm64({ box }: ContainerOperator, runtime: string | undefined): Promise<void> {
@@ -11,7 +11,7 @@ export async function checkArm64({ box }: ContainerOperator, runtime: string | u
   const home = runtime === undefined ? 'package' : 'usr/lib/raft-sidecar'
   // The default processor has pointer authentication, which QEMU emulates very slowly.
   const qemu = `qemu-aarch64-static -cpu neoverse-n1 -L ${root}`
-  const node = `${qemu} ${runtime === undefined ? `${root}/nodejs/bin/node` : `${home}/runtime/node`}`
+  const node = `${qemu} ${runtime === undefined ? await arm64Node() : `${home}/runtime/node`}`
   const cli = (number: number, words: string, program = `'${process.execPath}' '${sidecarProgram}'`) =>
     box.sh(`RAFT_SIDECAR_URL=http://127.0.0.1:500${number} ${program} ${words}`)
 

@@ -89,13 +89,18 @@ export async function nodeLayer(node: string): Promise<string> {
   )
 }
 
-/** The libraries for arm64 that the deb needs, and conda-forge's Node.js in the folder `nodejs`. */
+/** The libraries for arm64 that the deb needs. */
 export function arm64Root(): Promise<string> {
-  return keptResultOf(
-    'arm64',
-    `${unpack('trixie', 'arm64', 'libatomic1 libstdc++6')}; ln -sfn usr/lib lib
-    HOME=$PWD CONDA_OVERRIDE_GLIBC=2.28 micromamba create -qy --root-prefix "$PWD/cache" --prefix "$PWD/nodejs" \\
+  return keptResultOf('arm64', `${unpack('trixie', 'arm64', 'libatomic1 libstdc++6')}; ln -sfn usr/lib lib`)
+}
+
+/** Returns the path of conda-forge's Node.js for arm64. */
+export async function arm64Node(): Promise<string> {
+  const conda = await keptResultOf(
+    'arm64-node',
+    `HOME=$PWD CONDA_OVERRIDE_GLIBC=2.28 micromamba create -y --root-prefix "$PWD/cache" --prefix "$PWD/env" \\
       --platform linux-aarch64 --override-channels -c conda-forge nodejs=26
     rm -r cache`,
   )
+  return `${conda}/env/bin/node`
 }
