@@ -38,7 +38,7 @@ export const recoveryBugs: readonly PlantedBug[] = [
     ),
   ),
   afterTotalLoss(
-    'a truncated log file is refused',
+    'a truncated last log file is refused',
     bug(
       'a directory ends at a damaged file in silence',
       fromDirectory,

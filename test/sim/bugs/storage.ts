@@ -235,12 +235,15 @@ export const storageBugs: readonly PlantedBug[] = [
     ),
     directed: 'test/real/slow/storage/full-disk.test.ts: the storage continues after the disk was full for a moment',
   },
-  bug(
-    'disk full in spite of past segments',
-    'server/storage/disk/space.ts',
-    'this.#hasPast ? await this.#dropPast() : this.#hasGivenWay',
-    'false',
-  ),
+  {
+    ...bug(
+      'disk full in spite of past segments',
+      'server/storage/disk/space.ts',
+      'this.#hasPast ? await this.#dropPast() : this.#hasGivenWay',
+      'false',
+    ),
+    directed: 'test/alone/storage/log/slow/past-segments.test.ts: past segments give way to the log',
+  },
   bug(
     'past segments claimed across an installed snapshot',
     'server/storage/log/past-keeper.ts',

@@ -99,13 +99,13 @@ test('beside a drill, a time stands for the later of two backups that end in the
     assert.equal(loss.tryPoint({ unixMs: times[0] ?? 0 })?.target.index, day.backups.at(-1)?.index)
   }))
 
-/** Harms the last log file but one. */
-function comeBackAfter(stage: Stage, harm: (files: Map<string, Buffer>, name: string) => void): void {
+/** Harms one log file, by default the last but one. */
+function comeBackAfter(stage: Stage, harm: (files: Map<string, Buffer>, name: string) => void, at = -2): void {
   const archive = archiveOf(stage)
   archive.withLog(stage.day.first)
   saveRounds(stage, archive, 4)
   const files = new Map(archive.copy(stage.day.first))
-  const { name, first } = archive.saved.contentsOf(files).logs.at(-2) ?? assert.fail()
+  const { name, first } = archive.saved.contentsOf(files).logs.at(at) ?? assert.fail()
   harm(files, name)
   assert.equal(comeBack(stage, archive, files), first)
 }
@@ -113,10 +113,15 @@ function comeBackAfter(stage: Stage, harm: (files: Map<string, Buffer>, name: st
 test('a missing log file is refused, and the point that the refusal names brings the instances back', () =>
   play('hooks', (stage) => comeBackAfter(stage, (files, name) => files.delete(name))))
 
+function truncate(files: Map<string, Buffer>, name: string): void {
+  files.set(name, files.get(name)?.subarray(0, -1) ?? assert.fail())
+}
+
 test('a truncated log file is refused, and the point that the refusal names brings the listeners back', () =>
-  play('listeners without a timestamp', (stage) =>
-    comeBackAfter(stage, (files, name) => files.set(name, files.get(name)?.subarray(0, -1) ?? assert.fail())),
-  ))
+  play('listeners without a timestamp', (stage) => comeBackAfter(stage, truncate)))
+
+test('a truncated last log file is refused, although no later file shows a gap', () =>
+  play('listeners without a timestamp', (stage) => comeBackAfter(stage, truncate, -1)))
 
 test('a deposed leader saves the committed entries from its past segments, and not those that they replaced', () =>
   play(
