@@ -242,7 +242,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'this.#hasPast ? await this.#dropPast() : this.#hasGivenWay',
       'false',
     ),
-    directed: 'test/alone/storage/log/slow/past-segments.test.ts: past segments give way to the log',
+    directed: 'test/alone/storage/log/slow/past-segments.test.ts: past segments give way to',
   },
   bug(
     'past segments claimed across an installed snapshot',
