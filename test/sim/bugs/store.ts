@@ -178,12 +178,15 @@ export const storeBugs: readonly PlantedBug[] = [
       'return hasChecksum(repeat, first.digest)',
       'return true',
     ),
-    bug(
-      'numbered key used before the version was raised',
-      'server/store/store.ts',
-      'this.version >= since.numberedKeys && this.isNumbered',
-      'this.isNumbered',
-    ),
+    {
+      ...bug(
+        'numbered key used before the version was raised',
+        'server/store/store.ts',
+        'this.version >= since.numberedKeys && this.isNumbered',
+        'this.isNumbered',
+      ),
+      directed: 'test/alone/store/numbered-keys.test.ts: a numbered key from before the upgrade is still found',
+    },
     // Schedules
     {
       ...bug(
