@@ -5,6 +5,7 @@ import { bug, inWholeStack } from './bug.ts'
 
 const together = 'js/client/jobs/workflow/together.ts'
 const overlaps = 'js/client/jobs/workflow/overlaps.ts'
+const togetherTests = 'test/real/slow/client/jobs/workflow/together.test.ts'
 const overlapTests = 'test/real/slow/client/jobs/workflow/overlaps.test.ts'
 
 export const sagaBugs = inWholeStack(
@@ -16,12 +17,15 @@ export const sagaBugs = inWholeStack(
       'await Promise.allSettled(branches.map(runBranch))',
       'await Promise.all(branches.map(runBranch)).then((values) => Promise.allSettled(values))',
     ),
-    bug(
-      'saga: catch follows an error that is not saved',
-      together,
-      'if (mayNotRepeat(run, branch, error))',
-      'if (false)',
-    ),
+    {
+      ...bug(
+        'saga: catch follows an error that is not saved',
+        together,
+        'if (mayNotRepeat(run, branch, error))',
+        'if (false)',
+      ),
+      directed: `${togetherTests}: a branch that ends with`,
+    },
     bug(
       'saga: a caught error pays in two ways',
       'js/client/jobs/workflow/workflow.ts',
@@ -45,7 +49,7 @@ export const sagaBugs = inWholeStack(
     },
     {
       ...bug('saga: a sibling blocks the retry', together, 'for (const step of undoable) scope.undoable.add(step)', ''),
-      directed: 'test/real/slow/client/jobs/workflow/together.test.ts: one retry runs all failed steps again',
+      directed: `${togetherTests}: one retry runs all failed steps again`,
     },
     bug(
       'saga: retry ships after the refund',
