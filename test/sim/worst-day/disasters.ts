@@ -200,7 +200,10 @@ export class Disasters {
     const day = this.#day
     const position = day.receiver.kind === 'listener' ? (listenerAt ?? backup.index) : 0
     for (const { app } of day.hosts) app.load(backup.era.rows.filter((row) => row.index <= position))
-    return { store: this.#goBack(null, backup, index), results: backup.results }
+    const store = this.#goBack(null, backup, index)
+    // The dump may be past poison that no cluster has skipped. That poison does not stop a copy of the dump either.
+    for (const { index, json } of day.era.commands) if (json === poison && index < position) day.era.skipped.add(index)
+    return { store, results: backup.results }
   }
 
   /** Recovers the cluster from before the last command, from the old directory of the machine that ran the command. */

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Archive } from '../archive.ts'
 import { tryBackup } from '../commands.ts'
-import { type Backup, obstacleOf, timeoutMs } from '../day.ts'
+import { type Backup, obstacleOf, oneDayMs, timeoutMs } from '../day.ts'
 import { poison } from '../era.ts'
 import { startAgain } from '../morning.ts'
 import { copyBackups, copyFirstSnapshot, operateOnce } from '../operator.ts'
@@ -181,4 +181,28 @@ test('a listener without a timestamp continues in the unsure end once it names t
       day.until('the listener gets the next command', () => host.app.position === index)
     },
     { probing },
+  ))
+
+test('a copy of a working database helps after a restore whose dump is past a command that the log does not skip', () =>
+  play(
+    'listeners with a timestamp',
+    ({ day, traffic, disasters }) => {
+      const { rows } = day.first.app
+      const archive = Object.assign(new Archive(day, traffic), { cutShare: 0 })
+      archive.withLog(day.first)
+      traffic.commit({ kind: 'json', payload: Buffer.from(poison) })
+      const { index } = traffic.order()
+      archive.logOnly(day.first)
+      const files = archive.copy(day.first)
+      for (const host of day.hosts) host.crash()
+      for (const { app } of day.hosts) app.refused = 0
+      disasters.afterTotalLoss(new TotalLoss(day, archive, files).restore({ point: null, listenerAt: index }))
+      traffic.catchUp([day.first])
+      day.pass('a day passes', oneDayMs)
+      compactPast({ day, traffic, disasters }, traffic.order().index)
+      for (const { app } of day.others) app.load(rows)
+      traffic.catchUp()
+      assert.ok(day.others.every(({ name }) => day.story.includes(`${name} needs another database`)))
+    },
+    { probing, isCompacting: true },
   ))
