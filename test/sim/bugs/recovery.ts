@@ -124,7 +124,10 @@ export const recoveryBugs: readonly PlantedBug[] = [
     // One replay keeps every entry as it was.
     bug('going back by recover drops the unsure end', recover, 'lastIndex: last.index', 'lastIndex: log.commitIndex'),
     bug('going back keeps a later store', replay, 'if (index === lastIndex)', 'if (index >= lastIndex)'),
-    bug('going back loses hooks without snapshots', keeping, 'const empty = log.isWhole ?', 'const empty = false ?'),
+    {
+      ...bug('going back loses hooks without snapshots', keeping, 'empty = log.isWhole ?', 'empty = false ?'),
+      directed: 'test/sim/worst-day/slow/scripted.test.ts: hooks without snapshots catch up after a recovery',
+    },
     // An index in the unsure end may name another command on another machine.
     bug('going back trusts hooks in the unsure end', restoration, '!isRepair && !isDoubted', '!isRepair'),
     bug('going back trusts a listener in the unsure end', namedPosition, 'isUnsure(position, source) &&', 'false &&'),

@@ -43,7 +43,7 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
       "if (entries?.has(prefixes.message + name)) return 'duplicate'",
       '',
     ),
-    bug('messages: lost with new data', meta, 'prefix !== prefixes.message', 'true'),
+    bug('messages: lost with new data', meta, 'prefix !== prefixes.message && ', ''),
   ]),
   ...inStoreTest('waits', 'a signal that is set on a running job', [
     bug('messages: job is not woken', messages, 'ended.size === 0 ? undefined : wakeMsOf(details)', 'undefined'),

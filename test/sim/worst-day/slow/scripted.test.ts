@@ -7,7 +7,7 @@ import { fatalCommand } from '../disasters.ts'
 import { poison } from '../era.ts'
 import { startAgain } from '../morning.ts'
 import { copyFirstSnapshot } from '../operator.ts'
-import { settle } from '../settle.ts'
+import { hasFirstSnapshot, settle } from '../settle.ts'
 import { play } from '../stage.ts'
 
 test('two restores in a row keep the versions, and a skip that came after the point', () =>
@@ -125,6 +125,18 @@ test('a watch continues after a restore from a skipped command just before the k
     // The next entry is before the kept commands too, but it is not a skipped command.
     assert.throws(() => read(skipped + 1), /this position is from another cluster/)
   }))
+
+test('hooks without snapshots catch up after a recovery with an unsure end, once the first snapshot is gone', () =>
+  play(
+    'hooks without snapshots',
+    ({ day, traffic, disasters }) => {
+      while (hasFirstSnapshot(day.era, day.first)) traffic.order()
+      disasters.recover(disasters.stop('split', false))
+      traffic.catchUp()
+      assert.ok(day.hosts.every(({ app }) => app.rows.length === day.era.rows.length))
+    },
+    { isCompacting: true },
+  ))
 
 test('hooks continue after a recovery, although an earlier restore has kept the hold of a skipped command', () =>
   play('hooks without snapshots', ({ day, traffic, disasters }) => {
