@@ -149,7 +149,7 @@ export class Disasters {
     const { store, commands } = day.result(era.after(entries))
     const next = new Era(
       commands.map((each) => (each.index > ending.sureIndex ? { ...each, isUnsure: true } : each)),
-      era.skipped,
+      era.passable,
     )
     const firstKept = (after: number) => next.rows.find(({ index }) => index > after)?.index ?? next.positionAt(after)
     next.keptFrom =
@@ -202,7 +202,7 @@ export class Disasters {
     for (const { app } of day.hosts) app.load(backup.era.rows.filter((row) => row.index <= position))
     const store = this.#goBack(null, backup, index)
     // The dump may be past poison that no cluster has skipped. That poison does not stop a copy of the dump either.
-    for (const { index, json } of day.era.commands) if (json === poison && index < position) day.era.skipped.add(index)
+    for (const { index, json } of day.era.commands) if (json === poison && index < position) day.era.passable.add(index)
     return { store, results: backup.results }
   }
 
@@ -232,7 +232,7 @@ export class Disasters {
     const day = this.#day
     const { era } = backup
     const { store, commands } = day.result(era.after(era.entries.slice(0, index - era.beginning)))
-    const next = new Era(commands, era.skipped)
+    const next = new Era(commands, era.passable)
     next.givenUp = era.entries.slice(index - era.beginning)
     // The first snapshot of a cluster brings its own kept commands along.
     next.keptFrom = backup.index === era.beginning ? era.keptFrom : era.positionAt(backup.index)

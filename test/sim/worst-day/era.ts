@@ -33,8 +33,8 @@ export class Era {
   /** All commands for the application, also the inherited ones and the poison. */
   readonly commands: Command[]
   readonly entries: Entry[] = []
-  /** The commands that this cluster or an earlier one has skipped. */
-  readonly skipped: Set<number>
+  /** The commands that stop no application: a cluster has skipped them, or a restored dump is past them. */
+  readonly passable: Set<number>
   /** The old cluster's entries after the point to which a restore has gone back. */
   givenUp: readonly Entry[] = []
   /** A listener or a watch at this position or later can continue, until a compaction. */
@@ -57,8 +57,8 @@ export class Era {
   #first: { readonly index: number; readonly copy: StoreCopy } | null = null
   #firstBytes: Promise<Buffer> | null = null
 
-  constructor(inherited: readonly Command[] = [], skipped: ReadonlySet<number> = new Set()) {
-    this.skipped = new Set(skipped)
+  constructor(inherited: readonly Command[] = [], passable: ReadonlySet<number> = new Set()) {
+    this.passable = new Set(passable)
     this.commands = [...inherited]
   }
 
@@ -75,9 +75,9 @@ export class Era {
     return this.commands.filter(({ json }) => json !== poison)
   }
 
-  /** The rows that an application can have got. None gets past poison that is not skipped. */
+  /** The rows that an application can have got. They end before the first poison that is not passable. */
   get reachableRows(): readonly Command[] {
-    const stop = this.commands.find(({ index, json }) => json === poison && !this.skipped.has(index))
+    const stop = this.commands.find(({ index, json }) => json === poison && !this.passable.has(index))
     return this.rows.filter(({ index }) => stop === undefined || index < stop.index)
   }
 
@@ -101,7 +101,7 @@ export class Era {
   noteEntry(store: Store, entry: Entry): void {
     if (entry.index !== this.lastIndex + 1) return
     this.entries.push(entry)
-    for (const { index } of store.skips.skipped) this.skipped.add(index)
+    for (const { index } of store.skips.skipped) this.passable.add(index)
     if (isCommand(entry)) this.commands.push(rowOf(entry, versionAt(store.application, entry.index)))
   }
 

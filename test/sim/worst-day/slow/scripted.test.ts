@@ -72,7 +72,7 @@ test('a listener continues after a restore, although the last command of the bac
     traffic.commit({ kind: 'json', payload: Buffer.from(poison) })
     day.until('the command is skipped', () => {
       settle(day)
-      return day.era.skipped.size > 0
+      return day.era.passable.size > 0
     })
     const backup = traffic.backUp()
     disasters.restore(disasters.stop('none', true), backup)
